@@ -62,12 +62,27 @@ pub type Labels = BTreeMap<String, String>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterNames {
     cluster: String,
+    shard: u32,
 }
 
 impl ClusterNames {
     /// For the KvCluster of this name.
     pub fn new(cluster: impl Into<String>) -> Self {
-        Self { cluster: cluster.into() }
+        Self {
+            cluster: cluster.into(),
+            shard: 0,
+        }
+    }
+
+    /// The same names, for code that works on one shard.
+    #[must_use]
+    pub fn in_shard(self, shard: u32) -> Self {
+        Self { shard, ..self }
+    }
+
+    /// The shard that is worked on: the first, unless [`Self::in_shard`] named another.
+    pub fn shard(&self) -> u32 {
+        self.shard
     }
 
     /// The KvCluster's own name.

@@ -27,7 +27,7 @@ use super::{
         claims_to_come,
     },
     plan::{Step, evidence::Founder},
-    shard::{SHARD, shard},
+    shard::shard,
     status::write::write,
     validate::Validated,
 };
@@ -136,7 +136,7 @@ async fn intend(
         members: members.collect(),
         // A group that begins again runs what the one before ran.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
-        ..ShardStatus::of(SHARD, Formation::Intended)
+        ..ShardStatus::of(observed.shard, Formation::Intended)
     }];
     write(context, &observed.cluster, &mut notes.written, status).await
 }

@@ -56,6 +56,7 @@ pub(super) fn observed(spec: &str) -> Observed {
     Observed {
         size: replicas(&cluster),
         cluster: Arc::new(cluster),
+        shard: 0,
         status: KvClusterStatus::default(),
         claims: Vec::new(),
         members: members.collect(),

@@ -22,6 +22,8 @@ const RESTART: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 pub struct Notes {
+    /// The shard that these notes are about.
+    pub shard: u32,
     pub written: Option<Written>,
     /// When figures of use were written last.
     pub usage_written: Option<Instant>,

@@ -31,7 +31,9 @@ pub type Claim = Arc<PartialObjectMeta<PersistentVolumeClaim>>;
 
 pub struct Observed {
     pub cluster: Arc<KvCluster>,
-    /// Its status as last written, which the cache may not show yet.
+    /// The shard that was looked at. Claims and members are those of this shard alone.
+    pub shard: u32,
+    /// The status as last written, which the cache may not show yet, narrowed to this shard.
     pub status: KvClusterStatus,
     /// The volume claims that its pods mount or would mount, by their names; some may be another owner's.
     pub claims: Vec<Claim>,
@@ -55,7 +57,7 @@ impl Observed {
 
     /// The names of the cluster's objects.
     pub fn names(&self) -> ClusterNames {
-        ClusterNames::new(self.cluster.name_any())
+        ClusterNames::new(self.cluster.name_any()).in_shard(self.shard)
     }
 
     /// The namespace of all of them.

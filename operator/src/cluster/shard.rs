@@ -1,15 +1,13 @@
-//! This release runs one shard per cluster: its number, its part of a status, and how large it can be.
+//! One shard of a cluster: its part of a status, and how large it can be.
 
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::ShardStatus};
 
-/// The number of the only shard.
-pub const SHARD: u32 = 0;
-/// No cluster has more pods than this, whatever it was scaled from.
+/// No shard has more pods than this, whatever it was scaled from.
 pub const MOST_PODS: u32 = 7;
 
-/// The status of the only shard.
+/// The shard's entry in the status that a look at one shard works with, which lists no other.
 pub fn shard(status: &KvClusterStatus) -> Option<&ShardStatus> {
-    status.shards.iter().find(|shard| shard.index == SHARD)
+    status.shards.first()
 }
 
 /// How many members a stored KvCluster asks for. The API server lets no other numbers through.

@@ -29,7 +29,7 @@ use super::{
     },
     outcome::Outcome,
     plan::Step,
-    shard::{SHARD, shard},
+    shard::shard,
 };
 use crate::{error::Error, runtime::context::Context};
 
@@ -73,7 +73,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
         shards: vec![ShardStatus {
-            index: SHARD,
+            index: observed.shard,
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
             primary: leader.map(|(member, _)| member.pod.clone()).or(last),

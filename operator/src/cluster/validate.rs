@@ -24,6 +24,8 @@ use crate::{config::Config, error::Error, runtime::apply::controller_of};
 pub struct Validated {
     pub namespace: String,
     pub names: ClusterNames,
+    /// The shard whose objects are built.
+    pub shard: u32,
     /// The reference that makes it the controller of its objects.
     pub owner: OwnerReference,
     pub cluster_id: String,
@@ -78,7 +80,8 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     let (image, image_pull_policy) = image(observed, config);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
-        names: ClusterNames::new(cluster.name_any()),
+        names: observed.names(),
+        shard: observed.shard,
         owner: controller_of(cluster)?,
         cluster_id: cluster_id(observed)?,
         members: size(observed),

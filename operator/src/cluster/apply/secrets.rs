@@ -26,7 +26,6 @@ use kvfleet_identity::{Authority, Pair, Role, Signer};
 use crate::{
     cluster::{
         observe::{Claim, Observed, claims},
-        shard::SHARD,
         validate::Validated,
     },
     error::{Error, chain},
@@ -249,7 +248,11 @@ fn with_the_data(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference>
     if validated.when_deleted == WhenDeleted::Delete {
         return Vec::new();
     }
-    let prefix = format!("{}-{}-", ClusterNames::claim_template(), validated.names.stateful_set(SHARD));
+    let prefix = format!(
+        "{}-{}-",
+        ClusterNames::claim_template(),
+        validated.names.stateful_set(validated.shard)
+    );
     let owner = |claim: &Claim| {
         let is_ours = claim.labels().get(LABEL_CLUSTER_ID) == Some(&validated.cluster_id) && claim.name_any().starts_with(&prefix);
         Some(OwnerReference {

@@ -15,10 +15,7 @@ use super::{
     metadata::metadata,
     paths::{CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
 };
-use crate::{
-    cluster::{shard::SHARD, validate::Validated},
-    hash,
-};
+use crate::{cluster::validate::Validated, hash};
 
 /// What a member reads. JSON is YAML.
 #[derive(Serialize)]
@@ -43,7 +40,7 @@ pub(super) fn build(validated: &Validated) -> ConfigMap {
     let all = |port: u16| format!("0.0.0.0:{port}");
     let file = NodeFile {
         cluster_id: &validated.cluster_id,
-        shard: SHARD,
+        shard: validated.shard,
         data_dir: DATA_DIR,
         listen: all(PORT_DATA),
         health_listen: all(PORT_HEALTH),

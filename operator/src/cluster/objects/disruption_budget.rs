@@ -6,16 +6,19 @@ use k8s_openapi::{
 };
 
 use super::metadata::{matching, metadata};
-use crate::cluster::shard::SHARD;
 use crate::cluster::validate::Validated;
 
 pub(super) fn build(validated: &Validated) -> PodDisruptionBudget {
     let names = &validated.names;
     PodDisruptionBudget {
-        metadata: metadata(validated, names.disruption_budget(SHARD), names.shard_labels(SHARD)),
+        metadata: metadata(
+            validated,
+            names.disruption_budget(validated.shard),
+            names.shard_labels(validated.shard),
+        ),
         spec: Some(PodDisruptionBudgetSpec {
             max_unavailable: Some(IntOrString::Int(1)),
-            selector: Some(matching(names.shard_selector(SHARD))),
+            selector: Some(matching(names.shard_selector(validated.shard))),
             unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),

@@ -22,10 +22,7 @@ use super::{
     metadata::matching,
     paths::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
 };
-use crate::{
-    cluster::{shard::SHARD, validate::Validated},
-    hash,
-};
+use crate::{cluster::validate::Validated, hash};
 
 /// The user and group of the image.
 const USER: i64 = 65_532;
@@ -85,7 +82,7 @@ fn shape(spec: &KvClusterSpec) -> Value {
 pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec {
     let spec = &validated.spec;
     let mut labels = spec.pod_labels.clone();
-    labels.extend(validated.names.shard_labels(SHARD));
+    labels.extend(validated.names.shard_labels(validated.shard));
     let mut annotations = spec.pod_annotations.clone();
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), spec_hash(validated));
     let account = spec.service_account_name.clone();
@@ -280,7 +277,7 @@ fn spread(validated: &Validated) -> Affinity {
             preferred_during_scheduling_ignored_during_execution: Some(vec![WeightedPodAffinityTerm {
                 weight: 100,
                 pod_affinity_term: PodAffinityTerm {
-                    label_selector: Some(matching(validated.names.shard_selector(SHARD))),
+                    label_selector: Some(matching(validated.names.shard_selector(validated.shard))),
                     topology_key: "kubernetes.io/hostname".to_owned(),
                     ..PodAffinityTerm::default()
                 },

@@ -16,21 +16,20 @@ use kvfleet_crds::names::{ClusterNames, LABEL_CLUSTER_ID, labelled};
 
 use super::metadata::{matching, metadata};
 use crate::cluster::observe::set::ANNOTATION_MEMBERS;
-use crate::cluster::shard::SHARD;
 use crate::cluster::validate::Validated;
 
 pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> StatefulSet {
     let names = &validated.names;
     let keep = || Some("Retain".to_owned());
     let has_volumes = !validated.spec.storage.is_in_memory();
-    let mut metadata = metadata(validated, names.stateful_set(SHARD), names.shard_labels(SHARD));
+    let mut metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
     metadata.annotations = Some(BTreeMap::from([(ANNOTATION_MEMBERS.to_owned(), validated.members.to_string())]));
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
             replicas: i32::try_from(validated.members).ok(),
             service_name: Some(names.peers_service()),
-            selector: matching(names.shard_selector(SHARD)),
+            selector: matching(names.shard_selector(validated.shard)),
             template,
             volume_claim_templates: has_volumes.then(|| vec![claim(validated)]),
             pod_management_policy: Some("Parallel".to_owned()),
@@ -52,7 +51,11 @@ pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> Statefu
 /// The claim says whose data it holds, and outlives everything else that does.
 fn claim(validated: &Validated) -> PersistentVolumeClaim {
     let storage = &validated.spec.storage;
-    let labels = labelled(validated.names.shard_labels(SHARD), LABEL_CLUSTER_ID, &validated.cluster_id);
+    let labels = labelled(
+        validated.names.shard_labels(validated.shard),
+        LABEL_CLUSTER_ID,
+        &validated.cluster_id,
+    );
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(ClusterNames::claim_template().to_owned()),

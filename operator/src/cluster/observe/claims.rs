@@ -13,7 +13,7 @@ use kvfleet_crds::{
 
 use super::{Claim, Observed};
 use crate::{
-    cluster::shard::{MOST_PODS, SHARD, replicas},
+    cluster::shard::{MOST_PODS, replicas},
     error::Error,
 };
 
@@ -26,7 +26,7 @@ pub struct FormedClaim {
 
 /// The number of the pod that mounts the claim of this name; none for a claim that no pod of the cluster can ever mount.
 pub fn ordinal(names: &ClusterNames, claim: &str) -> Option<u32> {
-    (0..MOST_PODS).find(|ordinal| names.claim(SHARD, *ordinal) == claim)
+    (0..MOST_PODS).find(|ordinal| names.claim(names.shard(), *ordinal) == claim)
 }
 
 /// Those that pods of the cluster mount, or would.
@@ -142,7 +142,7 @@ pub fn formed(observed: &Observed) -> Vec<FormedClaim> {
         .filter(|claim| cluster_of(claim) == Some(id.as_str()) && is_formed(claim));
     own.filter_map(|claim| {
         let name = claim.name_any();
-        let pod = names.pod(SHARD, ordinal(&names, &name)?);
+        let pod = names.pod(names.shard(), ordinal(&names, &name)?);
         Some(FormedClaim { name, pod })
     })
     .collect()

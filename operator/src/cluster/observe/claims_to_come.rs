@@ -14,11 +14,7 @@ use kube::{Api, ResourceExt};
 use kvfleet_crds::names::ClusterNames;
 
 use super::{Claim, Observed};
-use crate::{
-    cluster::shard::{MOST_PODS, SHARD},
-    error::Error,
-    runtime::context::Context,
-};
+use crate::{cluster::shard::MOST_PODS, error::Error, runtime::context::Context};
 
 /// How long the claims of pods that are being made are taken from memory.
 const FRESH: Duration = Duration::from_secs(2);
@@ -88,7 +84,7 @@ async fn claims_between(context: &Context, namespace: &str, names: &ClusterNames
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), namespace);
     let mut claims = Vec::new();
     for ordinal in ordinals.start..ordinals.end.min(MOST_PODS) {
-        let name = names.claim(SHARD, ordinal);
+        let name = names.claim(names.shard(), ordinal);
         let claim = api
             .get_metadata_opt(&name)
             .await

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     cluster::{
         notes::Notes,
-        shard::{MOST_PODS, SHARD, replicas, shard},
+        shard::{MOST_PODS, replicas, shard},
     },
     error::chain,
     runtime::{admin_clients::member_port, context::Context, key::key},
@@ -28,7 +28,7 @@ use crate::{
 pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Notes) -> Observed {
     let status = notes.status(cluster);
     let key = key(&**cluster);
-    let (namespace, names) = (&key.0, ClusterNames::new(&key.1));
+    let (namespace, names) = (&key.0, ClusterNames::new(&key.1).in_shard(notes.shard));
     let replicas = replicas(cluster);
     // What lies under the claims' names is another cluster's, and no pod of this one mounts it.
     let in_memory = cluster.spec.storage.is_in_memory();
@@ -36,7 +36,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         true => Vec::new(),
         false => claims::named(&names, context.caches.claims(&key)),
     };
-    let stateful_set = context.caches.stateful_set(&(namespace.clone(), names.stateful_set(SHARD)));
+    let stateful_set = context.caches.stateful_set(&(namespace.clone(), names.stateful_set(names.shard())));
     let annotation = |name: &str| stateful_set.as_ref()?.metadata.annotations.as_ref()?.get(name).cloned();
     let set_size = annotation(ANNOTATION_MEMBERS).and_then(|text| set::told(&text));
     let admin = context.admins.of(cluster).await.map_err(|error| chain(&error));
@@ -45,7 +45,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     let formation = shard.map(|shard| shard.formation).unwrap_or_default();
     // A pod that goes is looked at until it is gone.
     let highest = (0..MOST_PODS).rev().find(|ordinal| {
-        let name = names.pod(SHARD, *ordinal);
+        let name = names.pod(names.shard(), *ordinal);
         pods.iter().any(|pod| pod.name_any() == name)
     });
     let there = highest.map_or(0, |ordinal| ordinal + 1);
@@ -70,7 +70,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         }
     };
     let members = join_all((0..places).map(|ordinal| {
-        let name = names.pod(SHARD, ordinal);
+        let name = names.pod(names.shard(), ordinal);
         let pod = pods.iter().find(|pod| pod.name_any() == name);
         let address = pod.and_then(|pod| member_port(pod)).map(|(_, address, _)| address);
         let seen = pod.map(|pod| see(pod, address));
@@ -91,6 +91,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     .await;
     let mut observed = Observed {
         cluster: cluster.clone(),
+        shard: notes.shard,
         status,
         claims,
         members,

@@ -11,7 +11,7 @@ use kube::{Api, ResourceExt, api::ListParams};
 use kvfleet_crds::names::ClusterNames;
 
 use super::{Member, Observed, pod_state::PodState};
-use crate::{cluster::shard::SHARD, error::chain, runtime::context::Context};
+use crate::{error::chain, runtime::context::Context};
 
 /// How long pods may take before it is asked what keeps them: most starts are over by then.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -84,7 +84,7 @@ async fn ask(context: &Context, observed: &Observed, waiting: &[&Member]) -> Vec
             // Its controller says why it is not made; the same for all.
             None => {
                 if of_set.is_none() {
-                    let set = (namespace.clone(), names.stateful_set(SHARD));
+                    let set = (namespace.clone(), names.stateful_set(names.shard()));
                     let uid = context.caches.stateful_set(&set).and_then(|set| set.uid());
                     of_set = Some(warnings("StatefulSet", &set.1, uid.as_deref()).await);
                 }

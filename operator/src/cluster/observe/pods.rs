@@ -78,10 +78,7 @@ mod tests {
     use kvfleet_crds::cluster::ShardStatus;
 
     use super::*;
-    use crate::cluster::{
-        fixtures::{observed, pod},
-        shard::SHARD,
-    };
+    use crate::cluster::fixtures::{observed, pod};
 
     fn seen(recorded: Option<&str>, pods: [Option<(&str, bool)>; 3]) -> Observed {
         let mut observed = observed("{storage: {size: 1Gi}}");
@@ -144,7 +141,7 @@ mod tests {
         assert!(!has_members(&observed));
         observed.members[1].seen = Some(pod("h"));
         assert!(!has_members(&observed));
-        observed.status.shards = vec![ShardStatus::of(SHARD, Formation::Formed)];
+        observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
         assert!(has_members(&observed));
         observed.members[1].seen = None;
         assert!(!has_members(&observed));

@@ -10,7 +10,7 @@ use super::{
     Claim, Member, Observed, claims,
     members::{named, primary},
 };
-use crate::cluster::shard::{MOST_PODS, SHARD, replicas};
+use crate::cluster::shard::{MOST_PODS, replicas};
 
 /// The annotation of a StatefulSet with the number of its pods, which its metadata does not tell otherwise.
 pub const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
@@ -59,7 +59,7 @@ pub fn take_in_those_named(observed: &mut Observed, names: &ClusterNames) {
     let count = usize::try_from(places).unwrap_or(usize::MAX);
     observed.members.truncate(count);
     let missing = (0..places).skip(observed.members.len());
-    let empty = missing.map(|ordinal| Member::empty(names.pod(SHARD, ordinal)));
+    let empty = missing.map(|ordinal| Member::empty(names.pod(names.shard(), ordinal)));
     observed.members.extend(empty.collect::<Vec<_>>());
 }
 
@@ -72,7 +72,7 @@ fn places(names: &ClusterNames, members: &[MemberStanding]) -> u32 {
 /// The number of a pod of this cluster.
 pub fn ordinal(names: &ClusterNames, pod: &str) -> Option<u32> {
     let ordinal = pod.rsplit_once('-')?.1.parse().ok()?;
-    (names.pod(SHARD, ordinal) == pod).then_some(ordinal)
+    (names.pod(names.shard(), ordinal) == pod).then_some(ordinal)
 }
 
 #[cfg(test)]

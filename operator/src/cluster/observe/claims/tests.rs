@@ -12,7 +12,7 @@ fn names() -> ClusterNames {
 
 /// `data-prod-s0-<ordinal>` of a cluster.
 fn own(ordinal: u32, cluster: Option<&str>, formed: bool) -> Claim {
-    claim(&names().claim(SHARD, ordinal), cluster, formed)
+    claim(&names().claim(0, ordinal), cluster, formed)
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn the_claims_say_which_cluster_they_are_of_and_how_large_its_group_may_be() {
 fn seen(spec: &str, formation: Formation, size: u32, claims: Vec<Claim>) -> Observed {
     let mut observed = observed(spec);
     observed.status.cluster_id = Some("one".to_owned());
-    observed.status.shards = vec![ShardStatus::of(SHARD, formation)];
+    observed.status.shards = vec![ShardStatus::of(0, formation)];
     (observed.size, observed.claims) = (size, claims);
     observed
 }

@@ -8,7 +8,7 @@ fn formed(spec: &str, size: u32) -> Observed {
     let mut observed = observed(spec);
     observed.size = size;
     observed.status.cluster_id = Some("one".to_owned());
-    observed.status.shards = vec![ShardStatus::of(SHARD, Formation::Formed)];
+    observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
     observed
 }
 
@@ -98,7 +98,7 @@ fn a_stranger_s_claim_keeps_the_cluster_as_large_as_it_is() {
 #[test]
 fn a_group_whose_set_is_gone_keeps_the_places_of_its_data() {
     let names = ClusterNames::new("prod");
-    let own = |ordinal, cluster| claim(&names.claim(SHARD, ordinal), Some(cluster), true);
+    let own = |ordinal, cluster| claim(&names.claim(0, ordinal), Some(cluster), true);
     let claims = [own(0, "one"), own(1, "one"), own(2, "two")];
     for (there, claims, expected) in [(0, &claims[..], 2), (3, &claims[..], 3), (1, &[], 1)] {
         assert_eq!(size_without_set(there, &names, Some("one"), claims), expected);

@@ -45,3 +45,7 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
+
+rbac:
+  # Whether the chart makes roles and bindings.
+  create: true

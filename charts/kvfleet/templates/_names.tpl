@@ -7,6 +7,19 @@
 {{- end -}}
 {{- end }}
 
+{{- define "kvfleet.namespace" -}}
+{{ .Release.Namespace }}
+{{- end }}
+
+{{- define "kvfleet.account" -}}
+{{ include "kvfleet.name" . }}
+{{- end }}
+
+{{- define "kvfleet.metadata" -}}
+labels:
+  {{- include "kvfleet.labels" .root | nindent 2 }}
+{{- end }}
+
 {{- define "kvfleet.selector" -}}
 app.kubernetes.io/name: kvfleet-operator
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -1,12 +1,5 @@
-# The Lease that decides which operator is active.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ include "kvfleet.name" . }}-lease
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-rules:
+{{- /* The Lease that decides which operator is active. */}}
+{{- define "kvfleet.leaseRules" -}}
 # The name of an object that does not exist yet cannot be part of a rule.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -15,19 +8,9 @@ rules:
   resources: [leases]
   resourceNames: [{{ include "kvfleet.name" . }}]
   verbs: [get, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-lease
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: {{ include "kvfleet.name" . }}-lease
-subjects:
-- kind: ServiceAccount
-  name: {{ include "kvfleet.name" . }}
-  namespace: {{ .Release.Namespace }}
+{{- end }}
+
+{{- if .Values.rbac.create }}
+{{- $name := print (include "kvfleet.name" .) "-lease" }}
+{{ include "kvfleet.grant" (dict "root" . "name" $name "namespace" (include "kvfleet.namespace" .) "rules" (include "kvfleet.leaseRules" .)) }}
+{{- end }}

@@ -1,12 +1,8 @@
-# What the operator does to everything but Secrets: no verb that its code does not use. The policies in admission/objects.yaml bound each to
-# the operator's own objects.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ include "kvfleet.name" . }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-rules:
+{{- /*
+What the operator does to namespaced objects other than Secrets: no verb that its code does not use. The policies in admission/ bound each
+write to the operator's own objects.
+*/}}
+{{- define "kvfleet.rules" -}}
 - apiGroups: [kvfleet.dev]
   resources: [kvclusters]
   verbs: [get, list, watch]
@@ -56,39 +52,20 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [list]
-{{- if .Values.watchNamespaces }}
-{{- range .Values.watchNamespaces }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ include "kvfleet.name" $ }}
-  namespace: {{ . }}
-  labels:
-    {{- include "kvfleet.labels" $ | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "kvfleet.name" $ }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "kvfleet.name" $ }}
-  namespace: {{ $.Release.Namespace }}
 {{- end }}
+
+{{- /* What it reads outside of namespaces. With watchNamespaces it has none of these rights, and works without them. */}}
+{{- define "kvfleet.clusterRules" -}}
+{{- end }}
+
+{{- if .Values.rbac.create }}
+{{- $name := include "kvfleet.name" . }}
+{{- range .Values.watchNamespaces }}
+{{- /* Not the plain name: earlier charts gave that to a binding of a ClusterRole, and the role of a binding cannot change. */}}
+{{- $rules := printf "%s\n%s" (include "kvfleet.rules" $) (include "kvfleet.secretRules" $) }}
+{{ include "kvfleet.grant" (dict "root" $ "name" (print $name "-operator") "namespace" . "rules" $rules) }}
 {{- else }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "kvfleet.name" . }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "kvfleet.name" . }}
-  namespace: {{ .Release.Namespace }}
+{{- $rules := printf "%s\n%s" (include "kvfleet.rules" .) (include "kvfleet.clusterRules" .) }}
+{{ include "kvfleet.grant" (dict "root" . "name" $name "rules" $rules) }}
+{{- end }}
 {{- end }}

@@ -1,43 +1,12 @@
-# Rights on Secrets, which the operator has nowhere by itself: a RoleBinding gives them in one namespace at a time.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: kvfleet-namespace
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-rules:
+{{- /* Rights on Secrets, which the operator has nowhere by itself: a RoleBinding gives them in one namespace at a time. */}}
+{{- define "kvfleet.secretRules" -}}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]
-{{- if .Values.watchNamespaces }}
-{{- range .Values.watchNamespaces }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ include "kvfleet.name" $ }}-secrets
-  namespace: {{ . }}
-  labels:
-    {{- include "kvfleet.labels" $ | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: kvfleet-namespace
-subjects:
-- kind: ServiceAccount
-  name: {{ include "kvfleet.name" $ }}
-  namespace: {{ $.Release.Namespace }}
 {{- end }}
-{{- else }}
----
-# The operator makes these bindings itself, as far as the policies in admission/bindings.yaml let it.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ include "kvfleet.name" . }}-bindings
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-rules:
+
+{{- /* The operator makes these bindings itself, as far as the policies in admission/bindings.yaml let it. */}}
+{{- define "kvfleet.bindingRules" -}}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]
   verbs: [create]
@@ -54,19 +23,15 @@ rules:
   resources: [clusterroles]
   resourceNames: [kvfleet-namespace]
   verbs: [bind]
----
+{{- end }}
+
+{{- if and .Values.rbac.create (not .Values.watchNamespaces) }}
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
+kind: ClusterRole
 metadata:
-  name: {{ include "kvfleet.name" . }}-bindings
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "kvfleet.name" . }}-bindings
-subjects:
-- kind: ServiceAccount
-  name: {{ include "kvfleet.name" . }}
-  namespace: {{ .Release.Namespace }}
+  name: kvfleet-namespace
+  {{- include "kvfleet.metadata" (dict "root" .) | nindent 2 }}
+rules:
+{{ include "kvfleet.secretRules" . }}
+{{ include "kvfleet.grant" (dict "root" . "name" (print (include "kvfleet.name" .) "-bindings") "rules" (include "kvfleet.bindingRules" .)) }}
 {{- end }}

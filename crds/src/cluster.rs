@@ -28,7 +28,7 @@ pub use pods::Resources;
 pub use service::{Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{Retention, Storage, StorageEngine, WhenDeleted};
-pub use tenancy::Tenancy;
+pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};
@@ -191,7 +191,7 @@ pub struct KvClusterSpec {
     #[serde(default)]
     pub service: Service,
 
-    /// Defaults and upper limits for the tenants of this cluster.
+    /// Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tenancy: Tenancy,
 

@@ -1,14 +1,21 @@
 //! What a cluster grants its tenants.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::tenant::TenantPolicy;
+use crate::{rules, tenant::TenantPolicy};
 
 /// What a cluster grants its tenants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tenancy {
+    /// Which other namespaces may hold Tenants of this cluster. Its own namespace always may. Default: no other.
+    ///
+    /// The Tenants of a namespace that is no longer allowed are suspended. Their data is kept.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub allowed_namespaces: AllowedNamespaces,
+
     /// Values for the fields that a Tenant leaves out. A default above its ceiling counts as the ceiling.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub defaults: TenantPolicy,
@@ -19,4 +26,54 @@ pub struct Tenancy {
     /// configuration stays in force.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ceilings: TenantPolicy,
+}
+
+/// Which namespaces may hold Tenants of a cluster, beside its own.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = selector_rules()))]
+pub struct AllowedNamespaces {
+    /// Same: no other namespace. All: every namespace. Selector: those whose labels match `selector`. Default Same.
+    #[serde(default)]
+    pub from: FromNamespaces,
+
+    /// The labels of the allowed namespaces, with `from: Selector`. An empty selector matches every namespace.
+    ///
+    /// An operator that is installed with `watchNamespaces` cannot read these labels, and refuses `from: Selector`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "LabelSelector")]
+    pub selector: Option<LabelSelector>,
+}
+
+/// How the allowed namespaces are chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum FromNamespaces {
+    /// Only the cluster's own.
+    #[default]
+    Same,
+    /// Every namespace.
+    All,
+    /// The cluster's own, and those that the selector matches.
+    Selector,
+}
+
+fn selector_rules() -> rules::Rules {
+    let all = [
+        rules::rule(
+            "self.from != 'Selector' || has(self.selector)",
+            "tenancy.allowedNamespaces.selector is required with from: Selector: name the labels of the namespaces, or use from: All",
+        ),
+        // It would look like a restriction and be none.
+        rules::rule(
+            "self.from != 'All' || !has(self.selector) || !(has(self.selector.matchLabels) || has(self.selector.matchExpressions))",
+            "tenancy.allowedNamespaces.selector restricts nothing with from: All: use from: Selector, or remove the selector",
+        ),
+        rules::rule(
+            "!has(self.selector) || !has(self.selector.matchExpressions) || self.selector.matchExpressions.all(e, \
+             has(e.values) && size(e.values) > 0 ? e.operator == 'In' || e.operator == 'NotIn' \
+             : e.operator == 'Exists' || e.operator == 'DoesNotExist')",
+            "tenancy.allowedNamespaces.selector.matchExpressions: use the operator In or NotIn with values, Exists or DoesNotExist without",
+        ),
+    ];
+    rules::at("selector", all.concat())
 }

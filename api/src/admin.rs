@@ -6,7 +6,7 @@
 //! `DELETE /admin/members/{id}` → [`MembersChanged`], 200 when done, 202 while it goes on
 //! (a learner that was added catches up: always 202);
 //! `GET /admin/tenants` → `[TenantStatus]`; `GET|PUT|DELETE /admin/tenants/{name}`; `GET|PUT /admin/settings` [`Settings`] → [`SettingsStatus`];
-//! `POST /admin/leadership/transfer` → 204; `GET /admin/stats`, `GET /admin/metrics`.
+//! `POST /admin/leadership/transfer[?to=ID,ID]` → 204; `GET /admin/stats`, `GET /admin/metrics`.
 //! A write to a follower is forwarded to the leader. Reads of tenants are linearizable; `GET /admin/members` speaks of the answering member only.
 
 use serde::{Deserialize, Serialize};
@@ -229,8 +229,20 @@ pub struct MemberReport {
     pub supported_levels: LevelRange,
     /// Bytes of its data directory.
     pub storage_used: u64,
+    /// Its file system; none from a quarantined member, and from versions that do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskRoom>,
     /// How many tenants it serves (released ones not counted).
     pub tenants: u64,
+}
+
+/// The file system of a member's data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskRoom {
+    /// Its size, bytes.
+    pub size: u64,
+    /// Bytes free above the member's reserve; at 0 writes that add data are refused.
+    pub room: u64,
 }
 
 /// The feature levels that a program knows.

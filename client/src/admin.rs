@@ -193,6 +193,16 @@ impl AdminClient {
         done.await.map(drop)
     }
 
+    /// The same, to one of these voters. A member of an earlier version chooses among all voters.
+    ///
+    /// # Errors
+    /// [`Error`]
+    pub async fn transfer_leadership_to(&self, address: SocketAddr, voters: &[u64]) -> Result<(), Error> {
+        let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
+        let path = format!("{}?to={}", path::admin::TRANSFER, voters.join(","));
+        self.call::<IgnoredAny>(address, Method::POST, &path, NOTHING).await.map(drop)
+    }
+
     /// All tenants, released ones too.
     ///
     /// # Errors

@@ -27,8 +27,8 @@ pub use image::{Image, PullPolicy, PullSecret};
 pub use pods::Resources;
 pub use service::{Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
-pub use storage::{Retention, Storage, StorageEngine, WhenDeleted};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
+pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};
@@ -255,6 +255,7 @@ pub(crate) fn object_rules() -> Rules {
     [
         memory_rule("requests"),
         memory_rule("limits"),
+        storage::no_shrinking(),
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",
             "metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending \

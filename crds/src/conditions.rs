@@ -72,6 +72,16 @@ impl Reason {
     pub const MEMBER_MISSING: Self = Self("MemberMissing");
     /// Degraded: a pod that there shall be cannot be made, scheduled or started, and the message says why.
     pub const POD_BLOCKED: Self = Self("PodBlocked");
+    /// Progressing: volumes are being expanded.
+    pub const RESIZING: Self = Self("Resizing");
+    /// Progressing: the primary's node is cordoned, and another member takes over.
+    pub const NODE_CORDONED: Self = Self("NodeCordoned");
+    /// Degraded: a volume cannot be expanded.
+    pub const RESIZE_FAILED: Self = Self("ResizeFailed");
+    /// Degraded: a member's volume is nearly full.
+    pub const STORAGE_LOW: Self = Self("StorageLow");
+    /// Degraded: a member's volume claim is being deleted, has lost its volume, or is bound to a node that is gone.
+    pub const VOLUME_LOST: Self = Self("VolumeLost");
     /// Degraded: volumes of this name belong to other clusters, or to several.
     pub const FOREIGN_VOLUMES: Self = Self("ForeignVolumes");
     /// Degraded: members and status do not agree on whether the group was formed.

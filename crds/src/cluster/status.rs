@@ -43,6 +43,10 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
 
+    /// The size of the smallest volume of the first shard. `storage.size` can be set back to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_size: Option<Quantity>,
+
     /// The shards, by index.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["index"]))]
@@ -146,6 +150,10 @@ pub struct MemberStatus {
     /// It is updated when it has changed by 5% of the size, or by 1% above 80%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_used: Option<Quantity>,
+
+    /// How much is free on its volume above the member's reserve, in the same steps. At 0 it takes no more data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_room: Option<Quantity>,
 }
 
 /// What a member does in its group.

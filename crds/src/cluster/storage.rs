@@ -25,9 +25,10 @@ pub struct Storage {
 
     /// The size of each member's volume, at least 64Mi: a whole quantity such as `10Gi`. Required.
     ///
-    /// It cannot shrink, and cannot grow in this release. With `engine: memory` it is at least 1Gi and counts as memory of the pod: where
+    /// A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion that
+    /// did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as memory of the pod: where
     /// `resources` name no memory, the pod requests the size and 512Mi.
-    #[schemars(extend("x-kubernetes-validations" = size_rules()))]
+    #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.size", "64Mi", "1Pi")))]
     pub size: Quantity,
 
     /// The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes
@@ -35,6 +36,10 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
+
+    /// Expands the volumes of a shard when one of them fills up. The StorageClass must allow volume expansion. Default: off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_grow: Option<AutoGrow>,
 
     /// What becomes of the volumes.
     #[serde(default)]
@@ -63,7 +68,7 @@ fn storage_rules() -> Rules {
         ),
         only_volumes(
             "retention",
-            "self.retention.whenDeleted != 'Delete'",
+            "(self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')",
             "storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out",
         ),
         only_volumes(
@@ -74,23 +79,69 @@ fn storage_rules() -> Rules {
             ),
             "storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it",
         ),
+        only_volumes(
+            "size",
+            "quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) <= 0",
+            "storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want",
+        ),
+        only_volumes(
+            "autoGrow",
+            "!has(self.autoGrow)",
+            "storage.autoGrow has no meaning with storage.engine memory, which uses no volumes: leave it out",
+        ),
+        rules::at(
+            "autoGrow.max",
+            rules::rule(
+                &format!(
+                    "!has(self.autoGrow) || !{} || !{} || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0",
+                    rules::is_quantity("self.size"),
+                    rules::is_quantity("self.autoGrow.max")
+                ),
+                "storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out",
+            ),
+        ),
     ]
     .concat()
 }
 
-fn size_rules() -> Rules {
-    [
-        rules::quantity("storage.size", "64Mi", "1Pi"),
-        rules::transition(
-            "quantity(string(self)).compareTo(quantity(string(oldSelf))) >= 0",
-            "storage.size may not shrink: a volume cannot be made smaller, so set it back to the present size or more",
-        ),
-        rules::transition(
-            "quantity(string(self)).compareTo(quantity(string(oldSelf))) <= 0",
-            "storage.size may not grow: this release does not expand volumes, so set it back to the present size",
-        ),
-    ]
-    .concat()
+/// A rule of the whole object, because it reads status: a size that the volumes never reached can be taken back.
+pub(super) fn no_shrinking() -> Rules {
+    let at_least = |other: &str| format!("quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.{other}))) >= 0");
+    let rule = format!(
+        "!{} || {} || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && {})",
+        rules::is_quantity("self.spec.storage.size"),
+        at_least("spec.storage.size"),
+        at_least("status.volumeSize")
+    );
+    let message = "storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more";
+    rules::at("spec.storage.size", rules::transition(&rule, message))
+}
+
+/// When and how far volumes are expanded without an edit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AutoGrow {
+    /// How full a volume is when it is expanded, in percent, from 10 to 90. The member's reserve counts as used. Default 80.
+    #[serde(default = "default_at_percent")]
+    #[schemars(range(min = 10, max = 90))]
+    pub at_percent: u32,
+
+    /// How much is added each time, in percent of the volume's file system, from 15 to 400. Default 20.
+    #[serde(default = "default_by_percent")]
+    #[schemars(range(min = 15, max = 400))]
+    pub by_percent: u32,
+
+    /// The size at which it stops: a whole quantity, at least `storage.size`. Required.
+    #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.autoGrow.max", "64Mi", "1Pi")))]
+    pub max: Quantity,
+}
+
+fn default_at_percent() -> u32 {
+    80
+}
+
+fn default_by_percent() -> u32 {
+    20
 }
 
 /// What data is kept in.
@@ -113,6 +164,22 @@ pub struct Retention {
     /// Retain keeps them, and a new KvCluster of the same name finds its data again. Delete destroys them.
     #[serde(default)]
     pub when_deleted: WhenDeleted,
+
+    /// What happens to the volume of a member that has left because `replicas` was lowered: Delete or Retain. Default Delete.
+    ///
+    /// It is deleted only after the member has left its group, and while all remaining members are caught up.
+    #[serde(default)]
+    pub when_scaled: WhenScaled,
+}
+
+/// What happens to the volume of a member that was scaled away.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum WhenScaled {
+    /// The volume stays, with data that gets out of date.
+    Retain,
+    /// The volume goes.
+    #[default]
+    Delete,
 }
 
 /// What happens to the volumes when the KvCluster is deleted.

@@ -1,6 +1,10 @@
 //! `POST /admin/membership/initialize` and `POST /admin/leadership/transfer`.
 
-use axum::{body::Bytes, extract::State, http::StatusCode};
+use axum::{
+    body::Bytes,
+    extract::{RawQuery, State},
+    http::StatusCode,
+};
 use kvfleet_api::{Code, admin::Initialize};
 
 use super::{failure, member::Member};
@@ -46,8 +50,22 @@ pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Res
 }
 
 /// Hands leadership to a voter that has everything; answers when another leader is known. On a follower there is nothing to do.
-pub(super) async fn transfer(State(member): State<Member>) -> Result<StatusCode, Failure> {
-    match member.group.transfer_leadership(member.deadline()).await {
+/// `?to=ID,ID` limits the choice. It is a query because members of earlier versions ignore one.
+pub(super) async fn transfer(State(member): State<Member>, RawQuery(query): RawQuery) -> Result<StatusCode, Failure> {
+    let named = query
+        .as_deref()
+        .unwrap_or_default()
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("to="));
+    let done = match named {
+        Some(named) => {
+            let voters: Result<Vec<u64>, _> = named.split(',').map(str::parse).collect();
+            let voters = voters.map_err(|_| Failure::new(Code::InvalidParameter, "`to` must be member ids, separated by commas"))?;
+            member.group.transfer_leadership_to(&voters, member.deadline()).await
+        }
+        None => member.group.transfer_leadership(member.deadline()).await,
+    };
+    match done {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => Err(failure::conflict(error.to_string())),
     }

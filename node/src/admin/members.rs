@@ -30,6 +30,7 @@ pub(super) async fn report(State(member): State<Member>) -> Json<MemberReport> {
         level_held_by: member.group.level_held_by(),
         supported_levels: member.supported_levels(),
         storage_used: storage_used(&member.data_dir).await,
+        disk: member.group.disk_room(),
         tenants: u64::try_from(view.served_tenants()).unwrap_or(u64::MAX),
     })
 }

@@ -96,6 +96,7 @@ async fn report(State(member): State<Quarantined>) -> Json<MemberReport> {
         level_held_by: Vec::new(),
         supported_levels: member.supported_levels,
         storage_used: storage_used(&member.data_dir).await,
+        disk: None,
         tenants: 0,
     })
 }

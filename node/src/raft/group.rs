@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError};
 
-use kvfleet_api::admin::{MemberAddress, MemberStanding, MembershipChange};
+use kvfleet_api::admin::{DiskRoom, MemberAddress, MemberStanding, MembershipChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{sync::watch, time::Instant};
 
@@ -379,6 +379,20 @@ impl Group {
     /// [`TransferError`].
     pub async fn transfer_leadership(&self, deadline: Instant) -> Result<(), TransferError> {
         transfer(&self.parts.core, deadline, |_| true).await
+    }
+
+    /// The same, to one of these voters.
+    ///
+    /// # Errors
+    /// [`TransferError`].
+    pub async fn transfer_leadership_to(&self, voters: &[u64], deadline: Instant) -> Result<(), TransferError> {
+        transfer(&self.parts.core, deadline, |id| voters.contains(&id)).await
+    }
+
+    /// This member's file system as it was last measured; none before that.
+    pub fn disk_room(&self) -> Option<DiskRoom> {
+        let space = self.parts.core.transport.disk_space();
+        space.volume().map(|size| DiskRoom { size, room: space.own() })
     }
 
     /// Changes who belongs to the group, through the leader, whichever member that is. A leader that is to be removed hands leadership over

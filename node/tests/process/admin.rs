@@ -71,6 +71,7 @@ fn members_stats_and_metrics_answer() {
         "{report}"
     );
     assert_eq!(report["tenants"], 1);
+    assert!(report["disk"]["size"].as_u64() > report["disk"]["room"].as_u64(), "{report}");
     assert!(report["storageUsed"].as_u64().is_some_and(|bytes| bytes > 0), "{report}");
     let stats = admin.operator("GET", "/admin/stats", None).json();
     assert_eq!(stats["format"], 1);

@@ -128,6 +128,7 @@ async fn intend(
         voter: true,
         ready: false,
         storage_used: None,
+        storage_room: None,
     });
     let mut status = observed.status.clone();
     status.cluster_id = Some(validated.cluster_id.clone());

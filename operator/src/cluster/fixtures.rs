@@ -2,8 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::core::PartialObjectMetaExt;
+use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberStanding, MemberState, Role};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
@@ -46,7 +45,10 @@ pub(super) fn claim(name: &str, cluster: Option<&str>, formed: bool) -> Claim {
     };
     metadata.labels = cluster.map(|id| BTreeMap::from([(LABEL_CLUSTER_ID.to_owned(), id.to_owned())]));
     metadata.annotations = formed.then(|| BTreeMap::from([(ANNOTATION_FORMED.to_owned(), "true".to_owned())]));
-    Arc::new(metadata.into_response_partial())
+    Arc::new(PersistentVolumeClaim {
+        metadata,
+        ..PersistentVolumeClaim::default()
+    })
 }
 
 /// Three places, without pods.
@@ -77,6 +79,7 @@ pub(super) fn pod(spec_hash: &str) -> SeenPod {
         never_ready: false,
         never_ran: false,
         address: None,
+        node: None,
         ready: true,
         image: None,
         labelled_primary: false,
@@ -126,6 +129,7 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
         level_held_by: Vec::new(),
         supported_levels: LevelRange { lowest: 1, highest: 2 },
         storage_used: 25 << 20,
+        disk: None,
         tenants: 2,
     }
 }

@@ -15,7 +15,7 @@ pub mod set;
 use std::{net::SocketAddr, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, jiff::Timestamp};
-use kube::{ResourceExt, api::PartialObjectMeta};
+use kube::ResourceExt;
 use kvfleet_api::admin::MemberReport;
 use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation, names::ClusterNames};
@@ -27,7 +27,7 @@ use crate::{
     runtime::key::{Key, key},
 };
 
-pub type Claim = Arc<PartialObjectMeta<PersistentVolumeClaim>>;
+pub type Claim = Arc<PersistentVolumeClaim>;
 
 pub struct Observed {
     pub cluster: Arc<KvCluster>,
@@ -147,6 +147,8 @@ pub struct SeenPod {
     pub never_ready: bool,
     /// Whether its process has never run.
     pub never_ran: bool,
+    /// The node that it is scheduled on.
+    pub node: Option<String>,
     /// Where its admin port is.
     pub address: Option<SocketAddr>,
     /// Whether Kubernetes calls it ready.

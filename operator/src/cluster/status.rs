@@ -72,6 +72,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
+        volume_size: None,
         shards: vec![ShardStatus {
             index: observed.shard,
             formation,

@@ -4,7 +4,9 @@
 //! In: watches, one set for each namespace worked in, or one for all. Out: lookups by name and by cluster, and word of each change
 //! ([`super::triggers`]). Absent: Secrets, which are read when they are needed; decisions on a store that was never filled.
 
+mod claims;
 pub mod kept;
+mod nodes;
 pub mod scope;
 pub mod stores;
 
@@ -85,6 +87,8 @@ fn decisive(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         claims,
         // Waited for by their controller, and by nothing else: a list of Tenants that does not come holds up no KvCluster.
         tenants: _,
+        // Only lets a primary hand over sooner than its eviction would.
+        cordoned: _,
         // Only spare a read of what is as wanted.
         service_accounts: _,
         services: _,
@@ -157,10 +161,15 @@ impl Caches {
             .map_or_else(Vec::new, |stores| stores.config_maps.of_cluster(cluster))
     }
 
-    /// The metadata of a cluster's volume claims.
-    pub fn claims(&self, cluster: &Key) -> Vec<Arc<PartialObjectMeta<PersistentVolumeClaim>>> {
+    /// A cluster's volume claims, without what is not read.
+    pub fn claims(&self, cluster: &Key) -> Vec<Arc<PersistentVolumeClaim>> {
         self.stores(&cluster.0)
             .map_or_else(Vec::new, |stores| stores.claims.of_cluster(cluster))
+    }
+
+    /// Whether a node is cordoned; false where the operator may not see nodes.
+    pub fn is_cordoned(&self, node: &str) -> bool {
+        self.scopes.iter().any(|stores| stores.cordoned.has(node))
     }
 
     pub fn stateful_set(&self, set: &Key) -> Option<Arc<PartialObjectMeta<StatefulSet>>> {

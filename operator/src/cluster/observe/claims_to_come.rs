@@ -86,7 +86,7 @@ async fn claims_between(context: &Context, namespace: &str, names: &ClusterNames
     for ordinal in ordinals.start..ordinals.end.min(MOST_PODS) {
         let name = names.claim(names.shard(), ordinal);
         let claim = api
-            .get_metadata_opt(&name)
+            .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read PersistentVolumeClaim {namespace}/{name}")))?;
         claims.extend(claim.map(Arc::new));

@@ -27,6 +27,7 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
         state: PodState::of(pod),
         never_ready: never_ready(pod),
         never_ran: never_ran(pod),
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         address,
         ready: is_ready(pod),
         image: pod

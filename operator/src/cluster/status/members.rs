@@ -59,6 +59,7 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                     (None, Some(used)) => Some(rounded(used, storage_bytes)),
                     (before, _) => before,
                 },
+                storage_room: None,
             }
         })
         .collect()

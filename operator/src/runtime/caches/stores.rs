@@ -24,7 +24,9 @@ use kvfleet_crds::{
 use serde::de::DeserializeOwned;
 
 use super::{
+    claims,
     kept::{Fate, Kept, Watch, keep},
+    nodes::Cordoned,
     scope::Scope,
 };
 use crate::runtime::{
@@ -46,7 +48,8 @@ pub struct Stores {
     pub stateful_sets: Kept<PartialObjectMeta<StatefulSet>>,
     pub disruption_budgets: Kept<PartialObjectMeta<PodDisruptionBudget>>,
     pub network_policies: Kept<PartialObjectMeta<NetworkPolicy>>,
-    pub claims: Kept<PartialObjectMeta<PersistentVolumeClaim>>,
+    pub claims: Kept<PersistentVolumeClaim>,
+    pub cordoned: Cordoned,
 }
 
 impl Stores {
@@ -63,7 +66,8 @@ impl Stores {
             stateful_sets: metadata(scope.api(client), triggers, &mut watches),
             disruption_budgets: metadata(scope.api(client), triggers, &mut watches),
             network_policies: metadata(scope.api(client), triggers, &mut watches),
-            claims: metadata(scope.api(client), triggers, &mut watches),
+            claims: made(scope.api(client), claims::trim, triggers, &mut watches),
+            cordoned: Cordoned::open(client, &scope, &mut watches),
             scope,
         };
         (stores, watches)
@@ -154,6 +158,7 @@ fn trim(pod: &mut Pod) {
                 })
                 .collect(),
             volumes: Some(volumes.into_iter().filter(|volume| volume.config_map.is_some()).collect()),
+            node_name: spec.node_name.take(),
             ..PodSpec::default()
         };
     }

@@ -1,7 +1,5 @@
 use std::sync::Arc;
 
-use kube::api::PartialObjectMeta;
-
 use super::*;
 use crate::cluster::{
     fixtures::{config, observed},
@@ -12,8 +10,7 @@ const ID: &str = "7b0c0000-0000-4000-8000-000000000001";
 
 fn claim(name: &str, id: &str) -> Claim {
     let text = format!("{{metadata: {{name: {name}, uid: uid-{name}, labels: {{kvfleet.dev/cluster-id: {id}}}}}}}");
-    let metadata: PartialObjectMeta<_> = serde_yaml::from_str(&text).unwrap();
-    Arc::new(metadata)
+    Arc::new(serde_yaml::from_str(&text).unwrap())
 }
 
 fn validated(retention: &str) -> Validated {

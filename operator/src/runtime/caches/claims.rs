@@ -1,0 +1,20 @@
+//! What is kept of a volume claim.
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus};
+
+/// Keeps its metadata, its sizes, its volume, and how an expansion goes.
+pub(super) fn trim(claim: &mut PersistentVolumeClaim) {
+    claim.metadata.managed_fields = None;
+    claim.metadata.finalizers = None;
+    claim.spec = claim.spec.take().map(|spec| PersistentVolumeClaimSpec {
+        resources: spec.resources,
+        volume_name: spec.volume_name,
+        ..PersistentVolumeClaimSpec::default()
+    });
+    claim.status = claim.status.take().map(|status| PersistentVolumeClaimStatus {
+        phase: status.phase,
+        capacity: status.capacity,
+        conditions: status.conditions,
+        ..PersistentVolumeClaimStatus::default()
+    });
+}

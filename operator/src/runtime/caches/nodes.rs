@@ -1,0 +1,38 @@
+//! The nodes that are cordoned.
+//!
+//! In: a watch that the API server filters, so that other nodes cost nothing. Out: their names. Absent: triggers, because every cluster
+//! is polled; and everything with `watchNamespaces`, where the operator has no right to nodes.
+
+use k8s_openapi::api::core::v1::Node;
+use kube::{
+    Api, Client,
+    api::{ObjectMeta, PartialObjectMeta},
+    runtime::{reflector::ObjectRef, watcher},
+};
+
+use super::{
+    kept::{Kept, Watch, keep},
+    scope::Scope,
+};
+
+pub struct Cordoned(Option<Kept<PartialObjectMeta<Node>>>);
+
+impl Cordoned {
+    pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<Watch>) -> Self {
+        let config = watcher::Config::default().fields("spec.unschedulable=true");
+        Cordoned((*scope == Scope::All).then(|| keep(Api::all(client.clone()), config, trim, |_| None, watches, |_, _| {})))
+    }
+
+    pub(super) fn has(&self, node: &str) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|nodes| nodes.store.get(&ObjectRef::new(node)).is_some())
+    }
+}
+
+fn trim(node: &mut PartialObjectMeta<Node>) {
+    node.metadata = ObjectMeta {
+        name: node.metadata.name.take(),
+        ..ObjectMeta::default()
+    };
+}

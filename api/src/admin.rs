@@ -245,6 +245,9 @@ pub struct DiskRoom {
     pub room: u64,
 }
 
+/// From this feature level on, every member of a group forwards the requests of tenants of other shards.
+pub const LEVEL_SHARDS: u32 = 4;
+
 /// The feature levels that a program knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

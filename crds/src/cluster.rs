@@ -27,8 +27,8 @@ pub use image::{Image, PullPolicy, PullSecret};
 pub use pods::Resources;
 pub use service::{Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
-pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
+pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};
@@ -107,13 +107,12 @@ use crate::rules::{self, Rules};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct KvClusterSpec {
-    /// How many shards the keys are spread over. This release has one. Default 1.
+    /// How many shards the tenants are spread over: 1 to 16. It may grow, and never shrink. Default 1.
     ///
-    /// Each shard is a StatefulSet and a Raft group.
+    /// Each shard is a StatefulSet and a Raft group. A tenant lives on one shard and stays there; every pod answers
+    /// for every tenant.
     #[serde(default = "one_shard")]
-    #[schemars(extend("x-kubernetes-validations" = rules::rule(
-        "self == 1", "shards must be 1: this release runs one shard per cluster, so set it to 1 or leave it out"
-    )))]
+    #[schemars(extend("x-kubernetes-validations" = shards_rules()))]
     pub shards: i32,
 
     /// How many members each shard has: 1, 3, 5 or 7. Default 3.
@@ -221,6 +220,16 @@ pub struct KvClusterSpec {
     /// While true, this KvCluster and its namespace cannot be deleted. Default false.
     #[serde(default)]
     pub deletion_protection: bool,
+}
+
+fn shards_rules() -> rules::Rules {
+    let bounded = rules::rule(
+        "self >= 1 && self <= 16",
+        "shards must be between 1 and 16: for more, make another KvCluster",
+    );
+    let message =
+        "shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster";
+    [bounded, rules::transition("self >= oldSelf", message)].concat()
 }
 
 fn one_shard() -> i32 {

@@ -14,6 +14,7 @@ mod observe;
 mod outcome;
 mod plan;
 mod shard;
+mod shards;
 mod status;
 mod validate;
 
@@ -23,15 +24,12 @@ use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
 use self::{
-    apply::apply,
     notes::Notes,
-    objects::build,
-    observe::{Observed, fetch::fetch, members::is_raising},
+    observe::{Observed, members::is_raising},
     outcome::Outcome,
     plan::Step,
     shard::shard,
-    status::report,
-    validate::validate,
+    shards::Shards,
 };
 use crate::{
     error::{Error, Kind, chain},
@@ -63,9 +61,9 @@ pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>) {
 impl Reconciler for Clusters {
     const KIND: &'static str = "KvCluster";
     type Object = KvCluster;
-    type Notes = Notes;
+    type Notes = Shards;
 
-    async fn reconcile(&self, cluster: &Arc<KvCluster>, memory: &mut Memory<Notes>) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, cluster: &Arc<KvCluster>, memory: &mut Memory<Shards>) -> Result<Option<Duration>, Error> {
         if cluster.metadata.deletion_timestamp.is_some() {
             // Its objects go with it; making one again would only delay that.
             return Ok(None);
@@ -73,15 +71,15 @@ impl Reconciler for Clusters {
         if memory.is_new {
             self.context.forget_gone();
         }
-        let (context, notes) = (&*self.context, &mut memory.notes);
-        let mut observed = fetch(context, cluster, notes).await;
-        let wanted = validate(&observed, &context.config).map(|validated| (build(&validated), validated));
-        let mut outcome = Box::pin(apply(context, &mut observed, wanted, notes)).await;
-        let status = report(context, &mut observed, &mut outcome, notes).await?;
-        next_look(&observed, outcome, &status, notes).map(Some)
+        let looks = Box::pin(memory.notes.pass(&self.context, cluster)).await?;
+        let mut soonest = Duration::MAX;
+        for (look, notes) in looks.into_iter().zip(&memory.notes.notes) {
+            soonest = soonest.min(next_look(&look.observed, look.outcome, &look.status, notes)?);
+        }
+        Ok(Some(soonest))
     }
 
-    fn longest_pause(&self, cluster: &KvCluster, notes: &Notes) -> Duration {
+    fn longest_pause(&self, cluster: &KvCluster, notes: &Shards) -> Duration {
         longest_pause(&notes.status(cluster))
     }
 }

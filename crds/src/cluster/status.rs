@@ -23,11 +23,11 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
 
-    /// How many member pods there are.
+    /// How many member pods a shard has. Where shards differ, the number furthest from `spec.replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,
 
-    /// How many member pods are ready.
+    /// How many member pods are ready, in the shard that has the fewest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_replicas: Option<i32>,
 
@@ -92,6 +92,15 @@ pub struct ShardStatus {
     /// The image that most of the ready members run, or ran last. A cluster that names no image keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+
+    /// How many tenants are placed on it. Only in a cluster of several shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenants: Option<u32>,
+
+    /// The conditions of this shard alone. Only in a cluster of several shards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    pub conditions: Vec<Condition>,
 
     /// The members, by pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

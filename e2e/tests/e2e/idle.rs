@@ -25,7 +25,7 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     // What follows Ready by a look of the operator at the members: a tenant more, and the feature level, which rises when the group has formed.
     wait::until_true("the level and the tenant in status", PATIENCE, || {
         let status = &namespace.json(&["get", "kvcluster", "idle"])?["status"];
-        Ok(status["shards"][0]["level"] == 3 && status["tenants"] == 1)
+        Ok(status["shards"][0]["level"] == 4 && status["tenants"] == 1)
     })?;
     // On a busy machine a cluster may elect, or a probe fail, while no one touches it. Then something has changed, and is written at once or a
     // little later: that minute and the next are no quiet ones, and do not count.

@@ -26,8 +26,10 @@ impl Level {
     pub const MANY_WRITES: Level = Level(2);
     /// What the REST contract has beside putting and deleting records: counters, lists, changes of records that are there, transactions.
     pub const CONTRACT: Level = Level(3);
+    /// Members obey the shard that a token names, and forward to it: the cluster may have several shards.
+    pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
     /// The newest that this program knows.
-    pub const NEWEST: Level = Level::CONTRACT;
+    pub const NEWEST: Level = Level::SHARDS;
 
     /// The one after this.
     pub fn next(self) -> Level {

@@ -108,6 +108,10 @@ async fn ensure_secrets(
     notes: &mut Notes,
     origin: Origin,
 ) -> Result<(), Error> {
+    if observed.shard > 0 {
+        // They are the whole cluster's: the look at the first shard keeps them.
+        return Ok(());
+    }
     let volumes = secrets::volumes(validated, observed);
     let is_spoilt = context.admins.trouble(&observed.key()).is_some();
     let is_known = |(at, known): &(Instant, Vec<String>)| at.elapsed() < SECRETS && *known == volumes;
@@ -122,7 +126,7 @@ async fn ensure_secrets(
 /// Tells once that a newer image is there.
 async fn tell_upgrade(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes) {
     let default = offered_image(&observed.cluster, &context.config);
-    let is_newer = observed.cluster.spec.image.tag.is_none() && validated.image != default;
+    let is_newer = observed.shard == 0 && observed.cluster.spec.image.tag.is_none() && validated.image != default;
     if !is_newer || std::mem::replace(&mut notes.upgrade_told, true) {
         return;
     }

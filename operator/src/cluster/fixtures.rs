@@ -59,6 +59,7 @@ pub(super) fn observed(spec: &str) -> Observed {
         size: replicas(&cluster),
         cluster: Arc::new(cluster),
         shard: 0,
+        others: Vec::new(),
         status: KvClusterStatus::default(),
         claims: Vec::new(),
         members: members.collect(),

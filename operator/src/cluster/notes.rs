@@ -13,6 +13,7 @@ use super::{
     execute::{refusals::Refusals, settings::Known},
     observe::{Member, Observed, claims_to_come::ClaimsRead, obstacles::Watched},
     outcome::{GRACE, Outcome},
+    shard::narrow,
     status::write::{Written, current},
 };
 use crate::error::Error;
@@ -24,6 +25,8 @@ const RESTART: Duration = Duration::from_secs(120);
 pub struct Notes {
     /// The shard that these notes are about.
     pub shard: u32,
+    /// Whether it was added to the cluster and has not been available yet.
+    pub is_added: bool,
     pub written: Option<Written>,
     /// When figures of use were written last.
     pub usage_written: Option<Instant>,
@@ -49,9 +52,9 @@ pub struct Notes {
 }
 
 impl Notes {
-    /// The status as last written: the cache may not show it yet.
+    /// The status of this shard as last written: the cache may not show it yet.
     pub fn status(&self, cluster: &KvCluster) -> KvClusterStatus {
-        current(cluster, self.written.as_ref())
+        narrow(current(cluster, self.written.as_ref()), self.shard)
     }
 
     /// Notes who was heard, and who of the others was a moment ago, in the same pod.

@@ -33,6 +33,8 @@ pub struct Observed {
     pub cluster: Arc<KvCluster>,
     /// The shard that was looked at. Claims and members are those of this shard alone.
     pub shard: u32,
+    /// The other shards of the cluster, as the same pass saw them.
+    pub others: Vec<Sibling>,
     /// The status as last written, which the cache may not show yet, narrowed to this shard.
     pub status: KvClusterStatus,
     /// The volume claims that its pods mount or would mount, by their names; some may be another owner's.
@@ -50,7 +52,26 @@ pub struct Observed {
     pub restarting: Option<String>,
 }
 
+/// What was seen of another shard.
+#[derive(Clone)]
+pub struct Sibling {
+    pub shard: u32,
+    pub members: Vec<Member>,
+    pub claims: Vec<Claim>,
+}
+
 impl Observed {
+    /// The volume claims of all shards.
+    pub fn all_claims(&self) -> Vec<Claim> {
+        let others = self.others.iter().flat_map(|other| &other.claims);
+        self.claims.iter().chain(others).cloned().collect()
+    }
+
+    /// The members of all shards.
+    pub fn all_members(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().chain(self.others.iter().flat_map(|other| &other.members))
+    }
+
     pub fn key(&self) -> Key {
         key(&*self.cluster)
     }

@@ -5,7 +5,8 @@
 
 mod conditions;
 mod members;
-mod news;
+pub mod merge;
+pub mod news;
 mod role_label;
 pub mod write;
 
@@ -18,7 +19,7 @@ use kvfleet_crds::{
     conditions::{ConditionType, holds, transition},
 };
 
-use self::{conditions::Findings, write::write};
+use self::conditions::Findings;
 use super::{
     notes::Notes,
     observe::{
@@ -31,7 +32,7 @@ use super::{
     plan::Step,
     shard::shard,
 };
-use crate::{error::Error, runtime::context::Context};
+use crate::runtime::context::Context;
 
 /// How often figures of use may move.
 const USAGE: Duration = Duration::from_secs(30);
@@ -75,6 +76,9 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         volume_size: None,
         shards: vec![ShardStatus {
             index: observed.shard,
+            // Both are filled in where shards are merged.
+            tenants: None,
+            conditions: Vec::new(),
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
             primary: leader.map(|(member, _)| member.pod.clone()).or(last),
@@ -94,30 +98,17 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     }
 }
 
-/// Moves the primary's label, writes the status where it differs from what was written last, and tells what has changed.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
-pub async fn report(
-    context: &Context,
-    observed: &mut Observed,
-    outcome: &mut Outcome,
-    notes: &mut Notes,
-) -> Result<KvClusterStatus, Error> {
+/// Moves the primary's label, and gives the status of this shard.
+pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Outcome, notes: &mut Notes) -> KvClusterStatus {
     // The formation may have been written down on the way.
-    let before = std::mem::replace(&mut observed.status, notes.status(&observed.cluster));
+    observed.status = notes.status(&observed.cluster);
     let labelled = role_label::follow(context, observed).await;
     outcome.trouble = outcome.trouble.take().or(labelled.err());
     outcome.troubled_for = notes.note_trouble(outcome);
     let wanted = outcome.validated.as_ref().map_or(observed.size, |validated| validated.members);
     outcome.obstacles = obstacles::look(context, observed, wanted, &mut notes.watched).await;
 
-    let status = settle(observed, outcome, notes);
-    if status != observed.status {
-        write(context, &observed.cluster, &mut notes.written, status.clone()).await?;
-    }
-    news::tell(context, &observed.cluster, &before, &status).await;
-    Ok(status)
+    settle(observed, outcome, notes)
 }
 
 /// The status, with what was available a moment ago as it was.
@@ -132,7 +123,7 @@ fn settle(observed: &Observed, outcome: &mut Outcome, notes: &mut Notes) -> KvCl
         outcome.unavailable_for = notes.unavailable.get_or_insert_with(Instant::now).elapsed();
         status = compose(observed, outcome, is_due, &now);
     }
-    if is_due && status != observed.status {
+    if is_due && status.shards != observed.status.shards {
         notes.usage_written = Some(Instant::now());
     }
     status

@@ -3,7 +3,8 @@
 //! In: [`Objects`]. Out: nothing but what the API server then holds. Absent: Secrets and members.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, api::DeleteParams};
+use kube::{Api, ResourceExt, api::DeleteParams};
+use kvfleet_crds::names::LABEL_SHARD;
 
 use crate::{
     cluster::{objects::Objects, observe::Observed, validate::Validated},
@@ -86,7 +87,8 @@ async fn prune(context: &Context, validated: &Validated, observed: &Observed, cu
         let ours = owners
             .into_iter()
             .any(|owner| owner.uid == validated.owner.uid && owner.controller == Some(true));
-        if name == current || used.contains(&&name) || !ours {
+        let shard = old.labels().get(LABEL_SHARD).map_or(Ok(0), |shard| shard.parse());
+        if shard != Ok(observed.shard) || name == current || used.contains(&&name) || !ours {
             continue;
         }
         match api.delete(&name, &DeleteParams::default()).await {

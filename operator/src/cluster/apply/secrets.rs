@@ -19,7 +19,7 @@ use kube::{Api, Resource, ResourceExt, runtime::events::EventType};
 use kvfleet_api::token::JwkSet;
 use kvfleet_crds::{
     cluster::WhenDeleted,
-    names::{ClusterNames, LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_CLUSTERS, labelled},
+    names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_CLUSTERS, labelled},
 };
 use kvfleet_identity::{Authority, Pair, Role, Signer};
 
@@ -91,7 +91,7 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
 
 /// The claims that what lives as long as the data is owned by, for a comparison.
 pub fn volumes(validated: &Validated, observed: &Observed) -> Vec<String> {
-    let owners = with_the_data(validated, &observed.claims);
+    let owners = with_the_data(validated, &observed.all_claims());
     owners.into_iter().map(|owner| owner.uid).collect()
 }
 
@@ -195,7 +195,7 @@ impl Keeper<'_> {
 
     /// A new one beside old data is what was asked for, and nothing to be silent about.
     async fn tell_made_anew(&self, name: &str, effect: &str) {
-        if !self.observed.claims.iter().any(claims::is_formed) {
+        if !self.observed.all_claims().iter().any(claims::is_formed) {
             return;
         }
         let note = format!("the Secret {name} of the data that was found is gone, so a new one was made: {effect}");
@@ -207,7 +207,7 @@ impl Keeper<'_> {
 
     fn owners_of_the_data(&self) -> Vec<OwnerReference> {
         let mut owners = vec![self.validated.owner.clone()];
-        owners.extend(with_the_data(self.validated, &self.observed.claims));
+        owners.extend(with_the_data(self.validated, &self.observed.all_claims()));
         owners
     }
 
@@ -248,13 +248,9 @@ fn with_the_data(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference>
     if validated.when_deleted == WhenDeleted::Delete {
         return Vec::new();
     }
-    let prefix = format!(
-        "{}-{}-",
-        ClusterNames::claim_template(),
-        validated.names.stateful_set(validated.shard)
-    );
     let owner = |claim: &Claim| {
-        let is_ours = claim.labels().get(LABEL_CLUSTER_ID) == Some(&validated.cluster_id) && claim.name_any().starts_with(&prefix);
+        let is_ours = claim.labels().get(LABEL_CLUSTER_ID) == Some(&validated.cluster_id)
+            && claims::shard_of(&validated.names, &claim.name_any()).is_some();
         Some(OwnerReference {
             api_version: "v1".to_owned(),
             kind: "PersistentVolumeClaim".to_owned(),

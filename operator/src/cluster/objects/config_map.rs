@@ -57,7 +57,11 @@ pub(super) fn build(validated: &Validated) -> ConfigMap {
         metadata: metadata(
             validated,
             validated.names.config_map(&hash::short(text.as_bytes())),
-            validated.names.labels(),
+            // That of the first shard stays as earlier operators made it.
+            match validated.shard {
+                0 => validated.names.labels(),
+                shard => validated.names.shard_labels(shard),
+            },
         ),
         data: Some(BTreeMap::from([(CONFIG_FILE.to_owned(), text)])),
         immutable: Some(true),

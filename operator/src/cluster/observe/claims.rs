@@ -13,7 +13,7 @@ use kvfleet_crds::{
 
 use super::{Claim, Observed};
 use crate::{
-    cluster::shard::{MOST_PODS, replicas},
+    cluster::shard::{MOST_PODS, MOST_SHARDS, replicas},
     error::Error,
 };
 
@@ -27,6 +27,11 @@ pub struct FormedClaim {
 /// The number of the pod that mounts the claim of this name; none for a claim that no pod of the cluster can ever mount.
 pub fn ordinal(names: &ClusterNames, claim: &str) -> Option<u32> {
     (0..MOST_PODS).find(|ordinal| names.claim(names.shard(), *ordinal) == claim)
+}
+
+/// The shard whose pod mounts the claim of this name.
+pub fn shard_of(names: &ClusterNames, claim: &str) -> Option<u32> {
+    (0..MOST_SHARDS).find(|shard| ordinal(&names.clone().in_shard(*shard), claim).is_some())
 }
 
 /// Those that pods of the cluster mount, or would.

@@ -92,6 +92,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     let mut observed = Observed {
         cluster: cluster.clone(),
         shard: notes.shard,
+        others: Vec::new(),
         status,
         claims,
         members,

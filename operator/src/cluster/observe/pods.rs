@@ -55,7 +55,7 @@ pub fn is_outdated(observed: &Observed, pod: &SeenPod, spec_hash: &str) -> bool 
 /// KvCluster has formed or found its group, without a set, are on their way out with an earlier one.
 pub fn has_members(observed: &Observed) -> bool {
     let is_begun = shard(&observed.status).is_some_and(|shard| shard.formation != Formation::Pending);
-    observed.has_set || (is_begun && observed.members.iter().any(|member| member.seen.is_some()))
+    observed.has_set || (is_begun && observed.all_members().any(|member| member.seen.is_some()))
 }
 
 /// The image that a majority of the ready members run, or ran when there were any; none while no member has ever been ready. It is recorded

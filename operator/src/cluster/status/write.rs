@@ -9,9 +9,10 @@ use kube::{
 use kvfleet_crds::{GROUP, KvCluster, KvClusterStatus, VERSION, names::MANAGER};
 use serde_json::json;
 
-use crate::{error::Error, runtime::context::Context};
+use crate::{cluster::shard::widen, error::Error, runtime::context::Context};
 
 /// A status, and which versions of the object it came between.
+#[derive(Clone)]
 pub struct Written {
     /// The version on whose sight it was written.
     read: Option<String>,
@@ -28,11 +29,25 @@ pub fn current(cluster: &KvCluster, written: Option<&Written>) -> KvClusterStatu
     }
 }
 
+/// Writes the status of one shard, as [`narrow`](crate::cluster::shard::narrow) gave it. The other shards stay as they are.
+///
+/// # Errors
+/// As [`write_whole`].
+pub async fn write(context: &Context, cluster: &KvCluster, written: &mut Option<Written>, status: KvClusterStatus) -> Result<(), Error> {
+    let whole = widen(current(cluster, written.as_ref()), status);
+    write_whole(context, cluster, written, whole).await
+}
+
 /// Writes a status, on the condition that the object is the one that was read.
 ///
 /// # Errors
 /// [`Error::Kubernetes`], a conflict when it is not.
-pub async fn write(context: &Context, cluster: &KvCluster, written: &mut Option<Written>, status: KvClusterStatus) -> Result<(), Error> {
+pub async fn write_whole(
+    context: &Context,
+    cluster: &KvCluster,
+    written: &mut Option<Written>,
+    status: KvClusterStatus,
+) -> Result<(), Error> {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
     let read = cluster.resource_version();

@@ -1,0 +1,99 @@
+//! One status from those of the shards.
+//!
+//! In: the status of each shard, composed as if it were the only one. Out: that of the cluster, which is as well as its worst shard. Absent:
+//! any finding of its own.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kvfleet_crds::{
+    KvClusterStatus,
+    cluster::ShardStatus,
+    conditions::{ConditionType, find},
+};
+
+/// What a look at one shard has found.
+pub struct Part {
+    pub status: KvClusterStatus,
+    /// Whether it is being added and holds no tenant yet: the cluster is available without it.
+    pub is_added: bool,
+}
+
+/// The parts are in the order of their shards. What is the same for all is taken from the first.
+pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Time) -> KvClusterStatus {
+    let first = match parts {
+        [] => return previous.clone(),
+        [only] => return only.status.clone(),
+        [first, ..] => &first.status,
+    };
+    let all = || parts.iter().map(|part| &part.status);
+    let serving = || parts.iter().filter(|part| !part.is_added).map(|part| &part.status);
+    let mut conditions: Vec<Condition> = Vec::new();
+    for condition in all().flat_map(|status| &status.conditions) {
+        if !conditions.iter().any(|merged| merged.type_ == condition.type_) {
+            conditions.extend(worst(parts, &condition.type_));
+        }
+    }
+    for condition in &mut conditions {
+        let mut before = previous.conditions.iter();
+        let unchanged = before.find(|old| old.type_ == condition.type_ && old.status == condition.status);
+        condition.last_transition_time = unchanged.map_or(now, |old| &old.last_transition_time).clone();
+    }
+    let entry = |status: &KvClusterStatus| {
+        Some(ShardStatus {
+            conditions: status.conditions.clone(),
+            tenants: status.tenants,
+            ..status.shards.first()?.clone()
+        })
+    };
+    KvClusterStatus {
+        conditions,
+        // The scale subresource compares it with `spec.replicas`, which counts one shard: they are equal when every shard has arrived.
+        replicas: all()
+            .filter_map(|status| status.replicas)
+            .max_by_key(|pods| pods.abs_diff(replicas)),
+        ready_replicas: all().filter_map(|status| status.ready_replicas).min(),
+        version: first
+            .version
+            .clone()
+            .filter(|_| serving().all(|status| status.version == first.version)),
+        tenants: serving().map(|status| status.tenants).sum(),
+        shards: all().filter_map(entry).collect(),
+        ..first.clone()
+    }
+}
+
+/// The condition of the shard that is worst off, the first of equals, with the name of that shard.
+fn worst(parts: &[Part], type_: &str) -> Option<Condition> {
+    let is_available = type_ == ConditionType::AVAILABLE.as_str();
+    let is_good_news = is_available || type_ == ConditionType::READY.as_str();
+    let rank = |condition: &Condition| match (condition.status.as_str(), is_good_news) {
+        ("False", true) | ("True", false) => 0,
+        ("Unknown", _) => 1,
+        _ => 2,
+    };
+    let counted = parts.iter().enumerate().filter(|(_, part)| !(is_available && part.is_added));
+    let found: Vec<(usize, &Part, &Condition)> = counted
+        .filter_map(|(index, part)| Some((index, part, part.status.conditions.iter().find(|own| own.type_ == type_)?)))
+        .collect();
+    // A shard that only waits must not hide one that needs a person.
+    let is = |part: &Part, type_| find(&part.status.conditions, type_).is_some_and(|own| own.status == "True");
+    let urgency = |part: &Part| (!is(part, ConditionType::DEGRADED), is(part, ConditionType::AVAILABLE));
+    let (index, _, chosen) = *found.iter().min_by_key(|(_, part, own)| (rank(own), urgency(part)))?;
+    let alike = found
+        .iter()
+        .filter(|(other, _, own)| *other != index && own.reason == chosen.reason);
+    let alike: Vec<String> = alike.map(|(other, ..)| format!("shard {other}")).collect();
+    let message = if found.len() == parts.len() && found.iter().all(|(.., own)| own.message == chosen.message) {
+        chosen.message.clone()
+    } else if is_good_news && chosen.status == "True" {
+        format!("{} of {} shards have a leader and a quorum", found.len(), parts.len())
+    } else if alike.is_empty() {
+        format!("shard {index}: {}", chosen.message)
+    } else {
+        format!(
+            "shard {index}: {} (likewise {}: see status.shards)",
+            chosen.message,
+            alike.join(", ")
+        )
+    };
+    Some(Condition { message, ..chosen.clone() })
+}

@@ -8,12 +8,14 @@
 //! it is paid for by requests: they change two words of their own connection, and only a full port looks at all of them.
 
 mod activity;
+mod bind;
 mod roster;
 mod watched;
 
 use std::{io, os::fd::AsFd, time::Duration};
 
 pub use activity::Activity;
+pub(crate) use bind::bind;
 pub use roster::{Roster, RosterFigures, Seat};
 pub(crate) use watched::Watched;
 

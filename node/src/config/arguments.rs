@@ -103,15 +103,15 @@ settings! {
         "Where log and data are kept; required in a cluster; alone: kvnode-NAME, or a temporary directory with --dev";
     engine: "engine", "KVNODE_ENGINE", "engine", "ENGINE", Some("file"), Some("file"),
         "file keeps the data; memory, for a member alone, loses it when the process ends";
-    listen: "listen", "KVNODE_LISTEN", "listen", "HOST:PORT", Some("0.0.0.0:8080"), Some("127.0.0.1:8080"),
+    listen: "listen", "KVNODE_LISTEN", "listen", "HOST:PORT", Some("[::]:8080"), Some("127.0.0.1:8080"),
         "The data port: REST";
-    health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("0.0.0.0:8081"), Some("127.0.0.1:8081"),
+    health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("[::]:8081"), Some("127.0.0.1:8081"),
         "The health port: /livez, /readyz, /startupz";
-    metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("0.0.0.0:9090"), Some("127.0.0.1:9090"),
+    metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("[::]:9090"), Some("127.0.0.1:9090"),
         "The metrics port: /metrics";
-    admin_listen: "admin-listen", "KVNODE_ADMIN_LISTEN", "adminListen", "HOST:PORT", Some("0.0.0.0:9443"), Some("127.0.0.1:9443"),
+    admin_listen: "admin-listen", "KVNODE_ADMIN_LISTEN", "adminListen", "HOST:PORT", Some("[::]:9443"), Some("127.0.0.1:9443"),
         "The admin port, mTLS";
-    peer_listen: "peer-listen", "KVNODE_PEER_LISTEN", "peerListen", "HOST:PORT", Some("0.0.0.0:7400"), None,
+    peer_listen: "peer-listen", "KVNODE_PEER_LISTEN", "peerListen", "HOST:PORT", Some("[::]:7400"), None,
         "The peer port, mTLS; a member alone has none";
     peer_advertise: "peer-advertise", "KVNODE_PEER_ADVERTISE", "peerAdvertise", "HOST:PORT", None, None,
         "Where the other members reach this member's peer port; when not set: its place in --members, else NAME and the port of --peer-listen";

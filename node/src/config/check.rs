@@ -239,6 +239,8 @@ fn check_ports<'a>(given: impl IntoIterator<Item = &'a Given>) -> Result<(), Con
     let mut seen: Vec<(&'static str, String)> = Vec::new();
     for port in given {
         let address = port.parse(value::address)?;
+        // `[::]` takes the port in IPv4 too.
+        let address = address.replace("[::]:", "0.0.0.0:");
         if let Some((other, _)) = seen.iter().find(|(_, taken)| *taken == address && !address.ends_with(":0")) {
             let why = "both listen on the same address; give each its own port";
             return Err(ConfigError::Conflict {

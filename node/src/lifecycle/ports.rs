@@ -77,12 +77,12 @@ async fn bind(field: &'static str, address: &str, movable: &[&'static str], rost
         address: address.to_owned(),
         source,
     };
-    let listener = match TcpListener::bind(address).await {
+    let listener = match connections::bind(address.to_owned()).await {
         Ok(listener) => listener,
         // A member alone whose user chose no address: any free port of the same host will do.
         Err(error) if movable.contains(&field) && error.kind() == std::io::ErrorKind::AddrInUse => {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-            TcpListener::bind(format!("{host}:0")).await.map_err(fail)?
+            connections::bind(format!("{host}:0")).await.map_err(fail)?
         }
         Err(error) => return Err(fail(error)),
     };

@@ -15,7 +15,6 @@ use bytes::Bytes;
 use kvfleet_identity::ClusterId;
 use prost::Message;
 use tokio::{
-    net::TcpListener,
     task::{AbortHandle, JoinHandle},
     time::Instant,
 };
@@ -94,7 +93,7 @@ impl Transport {
             address: address.to_owned(),
             source,
         };
-        let bound = runtime::at_home(TcpListener::bind(address.to_owned())).await;
+        let bound = runtime::at_home(connections::bind(address.to_owned())).await;
         let listener = bound.and_then(|bound| bound).map_err(listen)?;
         let local = listener.local_addr().map_err(listen)?;
         connections::prepare(&listener).map_err(listen)?;

@@ -1,0 +1,58 @@
+//! Listening sockets. `[::]` means every address that the machine has: IPv6 and IPv4, or IPv4 alone where the kernel has no IPv6.
+
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr, SocketAddrV6},
+};
+
+use tokio::net::{TcpListener, TcpSocket};
+
+/// Listens on `host:port`.
+pub(crate) async fn bind(address: String) -> io::Result<TcpListener> {
+    match address.parse::<SocketAddrV6>() {
+        Ok(all) if all.ip().is_unspecified() => or_ipv4(dual_stack(all), all.port()).await,
+        _ => TcpListener::bind(address).await,
+    }
+}
+
+fn dual_stack(address: SocketAddrV6) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    // Whatever `net.ipv6.bindv6only` says.
+    rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(SocketAddr::V6(address))?;
+    socket.listen(1_024)
+}
+
+/// A port that is taken stays an error: half of the clients would reach the other process.
+async fn or_ipv4(bound: io::Result<TcpListener>, port: u16) -> io::Result<TcpListener> {
+    match bound {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
+        bound => bound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv6Addr, TcpStream};
+
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_family_of_the_machine_reaches_the_port() {
+        let listener = bind("[::]:0".to_owned()).await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+        let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+        assert_eq!(TcpStream::connect((Ipv6Addr::LOCALHOST, port)).is_ok(), has_ipv6);
+    }
+
+    #[tokio::test]
+    async fn a_kernel_without_ipv6_gives_ipv4_and_a_taken_port_nothing() {
+        let listener = or_ipv4(Err(Errno::AFNOSUPPORT.into()), 0).await.unwrap();
+        assert!(listener.local_addr().unwrap().is_ipv4());
+        assert!(or_ipv4(Err(Errno::ADDRINUSE.into()), 0).await.is_err());
+    }
+}

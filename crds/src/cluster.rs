@@ -9,6 +9,9 @@
 )]
 
 mod image;
+mod inherited;
+mod monitoring;
+mod network_policy;
 mod pods;
 mod service;
 mod status;
@@ -18,14 +21,17 @@ mod tuning;
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Affinity, Toleration, TopologySpreadConstraint};
+use k8s_openapi::api::core::v1::{Affinity, PodSecurityContext, SecurityContext, Toleration, TopologySpreadConstraint};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use image::{Image, PullPolicy, PullSecret};
-pub use pods::Resources;
-pub use service::{Service, ServiceType};
+pub use inherited::InheritedMetadata;
+pub use monitoring::Monitoring;
+pub use network_policy::NetworkPolicy;
+pub use pods::{Resources, Spread};
+pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
@@ -136,16 +142,23 @@ pub struct KvClusterSpec {
     /// Where members keep their data.
     pub storage: Storage,
 
-    /// Processor and memory that each member asks for. Default: none.
+    /// Processor and memory that each member asks for. Default: requests of 20m and 64Mi, and no limit.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub resources: Resources,
 
-    /// Where members may run, as in a Pod. Default: spread over nodes where possible.
+    /// Whether the members of a shard run on different nodes where possible (Preferred) or always (Required). Default Preferred.
+    ///
+    /// With Required, a member for which no node is left stays Pending. Either way members are spread over zones where
+    /// possible; `topologySpreadConstraints` can require that too.
+    #[serde(default)]
+    pub spread: Spread,
+
+    /// Where members may run, as in a Pod. A `podAntiAffinity` replaces that of `spread: Preferred`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Affinity")]
     pub affinity: Option<Affinity>,
 
-    /// Labels that a node must have for a member to run on it. Default: none.
+    /// Labels that a node must have for a member to run on it, beside `kubernetes.io/os: linux`. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
 
@@ -153,7 +166,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
 
-    /// How members are spread over zones and nodes, as in a Pod. Default: none beyond `affinity`.
+    /// How members are spread over zones and nodes, as in a Pod. Default: evenly over zones where possible.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
 
@@ -186,9 +199,41 @@ pub struct KvClusterSpec {
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
 
+    /// The security context of the members' pods, as in a Pod. Default: user, group and fsGroup 65532.
+    ///
+    /// When it is set, a pod has only the ids that it names: `{}` leaves them to the platform, as OpenShift demands.
+    /// `runAsNonRoot` stays true, and the seccomp profile is RuntimeDefault unless another is named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PodSecurityContext", extend("x-kubernetes-validations" = pods::non_root("podSecurityContext")))]
+    pub pod_security_context: Option<PodSecurityContext>,
+
+    /// The security context of the members' container, as in a Pod. Default, also for fields that it leaves out: a
+    /// read-only root file system, no capabilities, no privilege escalation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "SecurityContext", extend("x-kubernetes-validations" = pods::container_rules()))]
+    pub container_security_context: Option<SecurityContext>,
+
+    /// How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 75.
+    #[serde(default = "pods::grace_seconds")]
+    #[schemars(range(min = 10, max = 3600))]
+    pub termination_grace_period_seconds: i64,
+
+    /// Labels and annotations of every object that is made for the cluster: pods, volume claims and Secrets too. A change
+    /// restarts no member.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub inherited_metadata: InheritedMetadata,
+
     /// The Service that clients use. It carries the cluster's name.
     #[serde(default)]
     pub service: Service,
+
+    /// Who may connect to the members, where the network enforces NetworkPolicies.
+    #[serde(default)]
+    pub network_policy: NetworkPolicy,
+
+    /// How the members' metrics are collected.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub monitoring: Monitoring,
 
     /// Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]

@@ -24,6 +24,10 @@ pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
 pub const ANNOTATION_FORMED: &str = "kvfleet.dev/formed";
 /// The annotation of a pod with the hash of the spec fields that shape it.
 pub const ANNOTATION_SPEC_HASH: &str = "kvfleet.dev/spec-hash";
+/// The annotation with the keys of the labels that an object has from `inheritedMetadata`, separated by commas.
+pub const ANNOTATION_INHERITED_LABELS: &str = "kvfleet.dev/inherited-labels";
+/// The same for its annotations.
+pub const ANNOTATION_INHERITED_ANNOTATIONS: &str = "kvfleet.dev/inherited-annotations";
 
 /// The finalizer of a Tenant whose data is to be destroyed with it.
 pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";
@@ -137,6 +141,11 @@ impl ClusterNames {
 
     /// The NetworkPolicy around the peer and admin ports.
     pub fn network_policy(&self) -> String {
+        self.cluster.clone()
+    }
+
+    /// The PodMonitor of the members of all shards.
+    pub fn pod_monitor(&self) -> String {
         self.cluster.clone()
     }
 

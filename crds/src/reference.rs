@@ -11,7 +11,11 @@ use serde_json::Value;
 use crate::definition;
 
 /// Fields whose insides Kubernetes documents.
-const AS_IN: [(&str, &str); 4] = [
+const AS_IN: [(&str, &str); 8] = [
+    ("podSecurityContext", "as in a Pod"),
+    ("containerSecurityContext", "as in a Pod"),
+    ("dataFrom", "as in a NetworkPolicy"),
+    ("metricsFrom", "as in a NetworkPolicy"),
     ("affinity", "as in a Pod"),
     ("tolerations", "as in a Pod"),
     ("topologySpreadConstraints", "as in a Pod"),

@@ -48,12 +48,18 @@ pub struct Common {
 /// What `run` takes.
 #[derive(Clone, Debug, Args)]
 pub struct RunArguments {
-    /// The image of members whose KvCluster names none, `repository:tag`.
+    /// The image of members whose KvCluster names none, `repository:tag` or `repository:tag@digest`.
     #[arg(long, env = "KVFLEET_NODE_IMAGE")]
     pub node_image: Option<String>,
     /// When a node fetches that image: Always, IfNotPresent or Never.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_PULL_POLICY", default_value = "IfNotPresent")]
     pub node_image_pull_policy: String,
+    /// Pull secrets of all members: names of Secrets in the namespace of each KvCluster.
+    #[arg(long, env = "KVFLEET_NODE_IMAGE_PULL_SECRETS", value_delimiter = ',')]
+    pub node_image_pull_secrets: Vec<String>,
+    /// The architectures that the image is built for, such as amd64: its members run on no others. Default: all.
+    #[arg(long, env = "KVFLEET_NODE_IMAGE_ARCHITECTURES", value_delimiter = ',')]
+    pub node_image_architectures: Vec<String>,
     /// The namespace that the operator runs in.
     #[arg(long, env = "KVFLEET_NAMESPACE")]
     pub namespace: Option<String>,
@@ -100,10 +106,14 @@ pub enum LogFormat {
 pub struct Config {
     /// The image of members whose KvCluster names none, without its tag.
     pub node_image_repository: String,
-    /// That image's tag.
+    /// That image's tag, followed by `@digest` if it has one.
     pub node_image_tag: String,
     /// When a node fetches that image.
     pub node_image_pull_policy: String,
+    /// Pull secrets of all members.
+    pub node_image_pull_secrets: Vec<String>,
+    /// The architectures that the image is built for; empty: all.
+    pub node_image_architectures: Vec<String>,
     /// The operator's own namespace.
     pub namespace: String,
     /// The operator's own ServiceAccount, the subject of the RoleBindings.
@@ -155,6 +165,8 @@ impl Config {
         let RunArguments {
             node_image,
             node_image_pull_policy,
+            node_image_pull_secrets,
+            node_image_architectures,
             namespace,
             service_account,
             pod_name,
@@ -162,9 +174,9 @@ impl Config {
             health_listen,
         } = arguments;
         let node_image = required(node_image, "--node-image", "KVFLEET_NODE_IMAGE")?;
-        // A registry's port has a colon too, but a slash after it.
-        let (node_image_repository, node_image_tag) = match node_image.rsplit_once(':') {
-            Some((repository, tag)) if !repository.is_empty() && !tag.is_empty() && !tag.contains('/') => (repository, tag),
+        let (node_image_repository, version) = split_image(&node_image);
+        let node_image_tag = match version.strip_prefix(':') {
+            Some(tag) if !node_image_repository.is_empty() && !tag.is_empty() && !tag.starts_with('@') => tag,
             _ => {
                 return Err(ConfigError::Invalid {
                     flag: "--node-image",
@@ -184,6 +196,8 @@ impl Config {
             node_image_repository: node_image_repository.to_owned(),
             node_image_tag: node_image_tag.to_owned(),
             node_image_pull_policy,
+            node_image_pull_secrets,
+            node_image_architectures,
             namespace: required(namespace, "--namespace", "KVFLEET_NAMESPACE")?,
             service_account: required(service_account, "--service-account", "KVFLEET_SERVICE_ACCOUNT")?,
             pod_name: required(pod_name, "--pod-name", "POD_NAME")?,
@@ -192,6 +206,14 @@ impl Config {
             health_listen,
         })
     }
+}
+
+/// The repository of an image, and what follows it: `:tag`, `@digest`, both or nothing.
+pub fn split_image(image: &str) -> (&str, &str) {
+    // A registry's port has a colon too, but a slash after it.
+    let name = image.rsplit('/').next().unwrap_or(image);
+    let version = name.find([':', '@']).map_or(0, |at| name.len() - at);
+    image.split_at(image.len() - version)
 }
 
 fn required(value: Option<String>, flag: &'static str, variable: &'static str) -> Result<String, ConfigError> {
@@ -217,6 +239,8 @@ mod tests {
             (config.node_image_repository.as_str(), config.node_image_tag.as_str()),
             ("localhost:5000/team/kvnode", "1.2")
         );
+        let pinned = parse(&["--node-image", "localhost:5000/kvnode:1.2@sha256:ab"]).unwrap();
+        assert_eq!(pinned.node_image_tag, "1.2@sha256:ab");
     }
 
     #[test]

@@ -19,23 +19,35 @@ pub struct Image {
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^[a-zA-Z0-9_][a-zA-Z0-9._-]*$"))]
     pub tag: Option<String>,
 
-    /// When a node fetches the image. Default IfNotPresent.
-    #[serde(default)]
-    pub pull_policy: PullPolicy,
+    /// The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^sha256:[0-9a-f]{64}$"))]
+    pub digest: Option<String>,
 
-    /// Secrets of this namespace that hold the registry's credentials. Default: none.
+    /// When a node fetches the image. Default: the chart's `node.image.pullPolicy`, which is IfNotPresent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PullPolicy")]
+    pub pull_policy: Option<PullPolicy>,
+
+    /// Secrets of this namespace that hold the registry's credentials, beside the chart's `node.imagePullSecrets`. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub pull_secrets: Vec<PullSecret>,
 }
 
+impl Image {
+    /// Whether it says which version is to run, by tag or by digest.
+    pub fn names_version(&self) -> bool {
+        self.tag.is_some() || self.digest.is_some()
+    }
+}
+
 /// When a node fetches an image.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PullPolicy {
     /// Each time a container starts.
     Always,
     /// When the node does not have it.
-    #[default]
     IfNotPresent,
     /// Not at all: the image must be on the node.
     Never,

@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::inherited::{label_rules, label_value};
+use crate::rules::{self, Rules};
+
 /// The Service that clients use.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = service_rules()))]
 pub struct Service {
     /// How the Service is reached: ClusterIP from inside the Kubernetes cluster only, NodePort on every node, LoadBalancer
     /// through the provider's balancer. Default ClusterIP.
@@ -18,6 +22,66 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: BTreeMap<String, String>,
+
+    /// Labels of the Service. Default: none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend(
+        "maxProperties" = 32,
+        "additionalProperties" = label_value(),
+        "x-kubernetes-validations" = label_rules("service.labels"),
+    ))]
+    pub labels: BTreeMap<String, String>,
+
+    /// Which implementation makes the load balancer. Fixed while the type is LoadBalancer. Default: the provider's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+
+    /// The networks that the load balancer lets in, such as `10.0.0.0/8`. Default: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 49), regex(pattern = r"^[0-9a-fA-F:.]+/[0-9]{1,3}$")))]
+    pub load_balancer_source_ranges: Vec<String>,
+
+    /// Local keeps the address of a client from outside, Cluster lets every node take its traffic. Default Cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "ExternalTrafficPolicy")]
+    pub external_traffic_policy: Option<ExternalTrafficPolicy>,
+
+    /// Whether the Service, and that of the primary, have addresses of one IP family or of both. Default SingleStack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "IpFamilyPolicy")]
+    pub ip_family_policy: Option<IpFamilyPolicy>,
+
+    /// The IP families of these Services, in order. Delete both Services after a change of the first. Default: those of the Kubernetes cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 2), inner(length(max = 4)))]
+    pub ip_families: Vec<IpFamily>,
+}
+
+/// What Kubernetes would refuse of the Service is refused of the KvCluster.
+fn service_rules() -> Rules {
+    [
+        rules::rule(
+            "self.type == 'LoadBalancer' || (!has(self.loadBalancerClass) \
+             && (!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0))",
+            "service.loadBalancerClass and loadBalancerSourceRanges need a load balancer: set service.type to LoadBalancer, or leave them out",
+        ),
+        rules::rule(
+            "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)",
+            "service.externalTrafficPolicy needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out",
+        ),
+        rules::rule(
+            "!has(self.ipFamilies) || size(self.ipFamilies) < 2 \
+             || (self.ipFamilies[0] != self.ipFamilies[1] && has(self.ipFamilyPolicy) && self.ipFamilyPolicy != 'SingleStack')",
+            "service.ipFamilies has two entries: name each family once, and set service.ipFamilyPolicy to PreferDualStack or RequireDualStack",
+        ),
+        rules::transition(
+            "self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' || (has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) \
+             && (!has(self.loadBalancerClass) || self.loadBalancerClass == oldSelf.loadBalancerClass))",
+            "service.loadBalancerClass cannot change while there is a load balancer: set service.type to ClusterIP first",
+        ),
+    ]
+    .concat()
 }
 
 /// How a Service is reached.
@@ -30,4 +94,33 @@ pub enum ServiceType {
     NodePort,
     /// Through the provider's load balancer.
     LoadBalancer,
+}
+
+/// Which nodes take traffic from outside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ExternalTrafficPolicy {
+    /// Every node.
+    Cluster,
+    /// Nodes that run a member.
+    Local,
+}
+
+/// How many IP families a Service has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum IpFamilyPolicy {
+    /// One.
+    SingleStack,
+    /// Both, where the Kubernetes cluster has them.
+    PreferDualStack,
+    /// Both, or the Service is refused.
+    RequireDualStack,
+}
+
+/// A version of the Internet Protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum IpFamily {
+    /// Version 4.
+    IPv4,
+    /// Version 6.
+    IPv6,
 }

@@ -4,6 +4,7 @@
 //! In a pause nothing is written but certificates: what waits for its end is found out. Absent: decisions.
 
 pub mod objects;
+pub mod options;
 pub mod remake;
 pub mod secrets;
 
@@ -44,6 +45,7 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
 async fn carry_out(context: &Context, observed: &Observed, objects: Objects, validated: Validated, notes: &mut Notes) -> Outcome {
     let mut outcome = Outcome::default();
     let step = plan(&Evidence::of(observed, &objects.spec_hash));
+    let spec_hash = objects.spec_hash.clone();
     let is_formed = observed.formation() == Formation::Formed;
     if observed.cluster.spec.maintenance.paused {
         match Box::pin(compare(context, &validated, observed, notes, &objects)).await {
@@ -59,6 +61,11 @@ async fn carry_out(context: &Context, observed: &Observed, objects: Objects, val
         if is_formed {
             outcome.settings = settings::ensure(&validated, observed, &mut notes.settings).await.err();
         }
+    }
+    match Box::pin(options::ensure(context, &validated, observed, &spec_hash, &mut notes.options)).await {
+        Ok(differs) if observed.cluster.spec.maintenance.paused => outcome.differs.extend(differs),
+        Ok(_) => {}
+        Err(error) => outcome.trouble = outcome.trouble.or(Some(error)),
     }
     outcome.step = Some(step);
     outcome.validated = Some(validated);
@@ -126,7 +133,7 @@ async fn ensure_secrets(
 /// Tells once that a newer image is there.
 async fn tell_upgrade(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes) {
     let default = offered_image(&observed.cluster, &context.config);
-    let is_newer = observed.shard == 0 && observed.cluster.spec.image.tag.is_none() && validated.image != default;
+    let is_newer = observed.shard == 0 && !observed.cluster.spec.image.names_version() && validated.image != default;
     if !is_newer || std::mem::replace(&mut notes.upgrade_told, true) {
         return;
     }

@@ -20,6 +20,8 @@ pub(crate) fn config() -> Config {
         node_image_repository: "example.org/kvnode".to_owned(),
         node_image_tag: "1.0.0".to_owned(),
         node_image_pull_policy: "IfNotPresent".to_owned(),
+        node_image_pull_secrets: Vec::new(),
+        node_image_architectures: Vec::new(),
         namespace: "kvfleet-system".to_owned(),
         service_account: "kvfleet".to_owned(),
         pod_name: "kvfleet-0".to_owned(),

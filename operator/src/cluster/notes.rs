@@ -10,6 +10,7 @@ use std::{
 use kvfleet_crds::{KvCluster, KvClusterStatus};
 
 use super::{
+    apply::options::Checked,
     execute::{refusals::Refusals, settings::Known},
     observe::{Member, Observed, claims_to_come::ClaimsRead, obstacles::Watched},
     outcome::{GRACE, Outcome},
@@ -45,6 +46,7 @@ pub struct Notes {
     /// The settings put last, and the revision they took.
     pub settings: Known,
     pub refusals: Refusals,
+    pub options: Option<Checked>,
     /// The pod that was restarted last, as it was, and when.
     pub restarted: Option<(String, Option<String>, Instant)>,
     /// Whether it was told that a newer image is there.

@@ -5,10 +5,14 @@
 
 mod config_map;
 mod disruption_budget;
+pub mod inherited;
 mod metadata;
 mod network_policy;
 mod paths;
+mod placement;
 mod pod;
+pub mod pod_monitor;
+mod security;
 mod service_account;
 mod services;
 mod stateful_set;
@@ -34,8 +38,8 @@ pub struct Objects {
     pub client_service: Service,
     /// Which follows the primary.
     pub primary_service: Service,
-    /// Who may reach which port.
-    pub network_policy: NetworkPolicy,
+    /// Who may reach which port. None where it is switched off.
+    pub network_policy: Option<NetworkPolicy>,
     /// One member at a time.
     pub disruption_budget: PodDisruptionBudget,
     pub stateful_set: StatefulSet,
@@ -63,3 +67,6 @@ pub fn build(validated: &Validated) -> Objects {
 #[cfg(test)]
 #[path = "objects/tests.rs"]
 mod tests;
+
+#[cfg(test)]
+mod fit_tests;

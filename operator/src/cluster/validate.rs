@@ -8,16 +8,15 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
-use kvfleet_crds::{
-    KvCluster, KvClusterSpec,
-    cluster::{Image, WhenDeleted},
-    names::ClusterNames,
-    spelling,
-};
+use kvfleet_crds::{KvCluster, KvClusterSpec, cluster::WhenDeleted, names::ClusterNames, spelling};
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size};
-use crate::{config::Config, error::Error, runtime::apply::controller_of};
+use crate::{
+    config::{Config, split_image},
+    error::Error,
+    runtime::apply::controller_of,
+};
 
 /// A KvCluster that can be built.
 #[derive(Clone, Debug)]
@@ -35,6 +34,12 @@ pub struct Validated {
     pub image: String,
     /// When a node fetches it.
     pub image_pull_policy: String,
+    /// Those that the operator gives to all members.
+    pub operator_pull_secrets: Vec<String>,
+    /// The repository of the operator's node image.
+    pub operator_repository: String,
+    /// What the images there are built for; empty: all.
+    pub architectures: Vec<String>,
     /// Each member's volume, bytes.
     pub storage_bytes: u64,
     /// Whether the volumes go with the KvCluster.
@@ -87,6 +92,9 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         members: size(observed),
         image,
         image_pull_policy,
+        operator_pull_secrets: config.node_image_pull_secrets.clone(),
+        operator_repository: config.node_image_repository.clone(),
+        architectures: config.node_image_architectures.clone(),
         storage_bytes: bytes("storage.size", spec.storage.size.as_str())?,
         when_deleted: spec.storage.retention.when_deleted,
         settings,
@@ -99,14 +107,16 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
 /// that never came up is forgotten with the field that named it.
 fn image(observed: &Observed, config: &Config) -> (String, String) {
     let wanted = &observed.cluster.spec.image;
-    let policy = match *wanted == Image::default() {
-        true => config.node_image_pull_policy.clone(),
-        false => spelling(&wanted.pull_policy),
-    };
-    let kept = running_image(observed).filter(|image| match (&wanted.repository, &wanted.tag) {
-        (_, Some(_)) => false,
-        (None, None) => true,
-        (Some(repository), None) => image.rsplit_once(':').is_some_and(|(running, _)| running == repository),
+    let policy = wanted
+        .pull_policy
+        .as_ref()
+        .map_or_else(|| config.node_image_pull_policy.clone(), spelling);
+    let kept = running_image(observed).filter(|image| {
+        !wanted.names_version()
+            && wanted
+                .repository
+                .as_ref()
+                .is_none_or(|repository| split_image(image).0 == repository)
     });
     (kept.unwrap_or_else(|| offered_image(&observed.cluster, config)), policy)
 }
@@ -115,8 +125,12 @@ fn image(observed: &Observed, config: &Config) -> (String, String) {
 pub fn offered_image(cluster: &KvCluster, config: &Config) -> String {
     let wanted = &cluster.spec.image;
     let repository = wanted.repository.as_ref().unwrap_or(&config.node_image_repository);
-    let tag = wanted.tag.as_ref().unwrap_or(&config.node_image_tag);
-    format!("{repository}:{tag}")
+    match (&wanted.tag, &wanted.digest) {
+        (Some(tag), Some(digest)) => format!("{repository}:{tag}@{digest}"),
+        (None, Some(digest)) => format!("{repository}@{digest}"),
+        (Some(tag), None) => format!("{repository}:{tag}"),
+        (None, None) => format!("{repository}:{}", config.node_image_tag),
+    }
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

@@ -68,6 +68,8 @@ impl Place {
             node_image_repository: "example.org/kvnode".to_owned(),
             node_image_tag: "1.0.0".to_owned(),
             node_image_pull_policy: "IfNotPresent".to_owned(),
+            node_image_pull_secrets: Vec::new(),
+            node_image_architectures: Vec::new(),
             namespace: self.namespace.clone(),
             service_account: "kvfleet".to_owned(),
             pod_name: "one".to_owned(),

@@ -18,11 +18,11 @@ write to the operator's own objects.
   resources: [kvclusters/finalizers, tenants/finalizers]
   verbs: [update]
 - apiGroups: [""]
-  resources: [services, serviceaccounts]
+  resources: [services]
   verbs: [get, list, watch, create, patch]
-# Files of earlier specs are deleted when no pod uses them.
+# Files of earlier specs are deleted when no pod uses them, and so is the members' account when the spec names another.
 - apiGroups: [""]
-  resources: [configmaps]
+  resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [apps]
   resources: [statefulsets]
@@ -30,9 +30,13 @@ write to the operator's own objects.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch]
+# These two are deleted when the spec switches them off.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [monitoring.coreos.com]
+  resources: [podmonitors]
+  verbs: [get, list, create, patch, delete]
 # The label of the primary's pod; and a pod that never ran is deleted, so that it is made again from a spec that was put right.
 - apiGroups: [""]
   resources: [pods]

@@ -37,7 +37,9 @@ pub async fn apply(context: &Context, validated: &Validated, observed: &Observed
         apply_object(context, service_account).await?;
     }
     apply_object(context, config_map).await?;
-    apply_object(context, network_policy).await?;
+    if let Some(network_policy) = network_policy {
+        apply_object(context, network_policy).await?;
+    }
     apply_object(context, disruption_budget).await?;
     apply_object(context, peers_service).await?;
     apply_object(context, stateful_set).await?;
@@ -67,7 +69,9 @@ pub async fn differing(context: &Context, objects: &Objects) -> Result<Vec<Strin
         differing.extend(difference(context, service_account).await?);
     }
     differing.extend(difference(context, config_map).await?);
-    differing.extend(difference(context, network_policy).await?);
+    if let Some(network_policy) = network_policy {
+        differing.extend(difference(context, network_policy).await?);
+    }
     differing.extend(difference(context, disruption_budget).await?);
     differing.extend(difference(context, peers_service).await?);
     differing.extend(difference(context, stateful_set).await?);

@@ -1,14 +1,12 @@
 //! The members' file, `node.yaml`. It is immutable and named by its content: one edited in place would reach whichever pod crashes next.
 //!
-//! The log level is not in it: it travels through the log, and a change of it makes no pod outdated.
+//! The log level is not in it: it travels through the log, and a change of it makes no pod outdated. Nor are the addresses to listen
+//! on: a member's defaults are the pod's ports, in the IP families that its version can handle. An older one fails on `[::]` without IPv6.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kvfleet_crds::{
-    cluster::{LogFormat, Replication},
-    names::{PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER},
-};
+use kvfleet_crds::cluster::{LogFormat, Replication};
 use serde::Serialize;
 
 use super::{
@@ -24,11 +22,6 @@ struct NodeFile<'a> {
     cluster_id: &'a str,
     shard: u32,
     data_dir: &'static str,
-    listen: String,
-    health_listen: String,
-    metrics_listen: String,
-    admin_listen: String,
-    peer_listen: String,
     tls_dir: &'static str,
     token_keys: String,
     #[serde(flatten)]
@@ -37,16 +30,10 @@ struct NodeFile<'a> {
 }
 
 pub(super) fn build(validated: &Validated) -> ConfigMap {
-    let all = |port: u16| format!("0.0.0.0:{port}");
     let file = NodeFile {
         cluster_id: &validated.cluster_id,
         shard: validated.shard,
         data_dir: DATA_DIR,
-        listen: all(PORT_DATA),
-        health_listen: all(PORT_HEALTH),
-        metrics_listen: all(PORT_METRICS),
-        admin_listen: all(PORT_ADMIN),
-        peer_listen: all(PORT_PEER),
         tls_dir: TLS_DIR,
         token_keys: format!("{}/{}", JWT_DIR, JWKS),
         replication: &validated.spec.replication,

@@ -3,17 +3,20 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kvfleet_crds::names::Labels;
 
+use super::inherited::stamp;
 use crate::cluster::validate::Validated;
 
 /// The metadata of an object of the cluster.
 pub(super) fn metadata(validated: &Validated, name: String, labels: Labels) -> ObjectMeta {
-    ObjectMeta {
+    let mut metadata = ObjectMeta {
         name: Some(name),
         namespace: Some(validated.namespace.clone()),
         labels: Some(labels),
         owner_references: Some(vec![validated.owner.clone()]),
         ..ObjectMeta::default()
-    }
+    };
+    stamp(&mut metadata, &validated.spec.inherited_metadata);
+    metadata
 }
 
 /// What selects the objects with these labels.

@@ -1,58 +1,109 @@
-//! Who may reach which port: data, health and metrics any client, peer the members, admin the members and the operator.
+//! Who may reach which port, and what members may reach. Policies only add to each other, so this one opens nothing that was not asked
+//! for, and everything that members need in a namespace that denies by default.
 //!
-//! Mutual TLS guards the last two anyway; this keeps strangers from their sockets.
+//! The kubelet's probes need no rule: a pod's own node always reaches it.
 
 use k8s_openapi::{
-    api::networking::v1::{NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec},
-    apimachinery::pkg::util::intstr::IntOrString,
+    api::networking::v1::{
+        NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
+    },
+    apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
 };
-use kvfleet_crds::names::{LABEL_APPLICATION, Labels, MANAGER, labelled};
+use kvfleet_crds::{
+    KvClusterSpec,
+    cluster::{FromNamespaces, ServiceType},
+    names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, labelled},
+};
 
 use super::metadata::{matching, metadata};
 use crate::cluster::validate::Validated;
 
 /// The label that Kubernetes gives every namespace.
 const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
+/// The data port too: a member forwards requests for the tenants of another shard.
+const BETWEEN_MEMBERS: [u16; 3] = [PORT_PEER, PORT_ADMIN, PORT_DATA];
+/// OpenShift's DNS pods listen on the second.
+const DNS: [u16; 2] = [53, 5353];
 
-pub(super) fn build(validated: &Validated) -> NetworkPolicy {
-    let names = &validated.names;
-    let members = NetworkPolicyPeer {
-        pod_selector: Some(matching(names.selector())),
-        ..NetworkPolicyPeer::default()
-    };
+pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
+    let (names, wanted) = (&validated.names, &validated.spec.network_policy);
+    if !wanted.enabled {
+        return None;
+    }
+    let members = vec![pods(matching(names.selector()))];
     let operator = NetworkPolicyPeer {
         namespace_selector: Some(matching(labelled(Labels::new(), LABEL_NAMESPACE, &validated.operator_namespace))),
-        pod_selector: Some(matching(labelled(Labels::new(), LABEL_APPLICATION, MANAGER))),
-        ..NetworkPolicyPeer::default()
+        ..pods(matching(labelled(Labels::new(), LABEL_APPLICATION, MANAGER)))
     };
-    NetworkPolicy {
+    let scrapers = match wanted.metrics_from.is_empty() {
+        true => vec![pods(LabelSelector::default())],
+        false => wanted.metrics_from.clone(),
+    };
+    let ingress = |from, numbers: &[u16]| NetworkPolicyIngressRule {
+        from,
+        ports: Some(ports("TCP", numbers)),
+    };
+    Some(NetworkPolicy {
         metadata: metadata(validated, names.network_policy(), names.labels()),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(matching(names.selector())),
-            policy_types: Some(vec!["Ingress".to_owned()]),
+            policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
             ingress: Some(vec![
-                NetworkPolicyIngressRule {
-                    from: None,
-                    ports: Some(vec![port("data"), port("health"), port("metrics")]),
+                ingress(clients(&validated.spec), &[PORT_DATA]),
+                ingress(Some(scrapers), &[PORT_METRICS]),
+                ingress(Some(members.clone()), &BETWEEN_MEMBERS),
+                ingress(Some(vec![operator]), &[PORT_ADMIN]),
+            ]),
+            egress: Some(vec![
+                NetworkPolicyEgressRule {
+                    to: Some(members),
+                    ports: Some(ports("TCP", &BETWEEN_MEMBERS)),
                 },
-                NetworkPolicyIngressRule {
-                    from: Some(vec![members.clone()]),
-                    ports: Some(vec![port("peer")]),
-                },
-                NetworkPolicyIngressRule {
-                    from: Some(vec![members, operator]),
-                    ports: Some(vec![port("admin")]),
+                // To any address: a resolver may be a pod of any namespace, or a cache on the node.
+                NetworkPolicyEgressRule {
+                    to: None,
+                    ports: Some([ports("UDP", &DNS), ports("TCP", &DNS)].concat()),
                 },
             ]),
-            ..NetworkPolicySpec::default()
         }),
+    })
+}
+
+/// None: any address.
+fn clients(spec: &KvClusterSpec) -> Option<Vec<NetworkPolicyPeer>> {
+    if !spec.network_policy.data_from.is_empty() {
+        return Some(spec.network_policy.data_from.clone());
+    }
+    if spec.service.type_ != ServiceType::ClusterIP {
+        return None;
+    }
+    let allowed = &spec.tenancy.allowed_namespaces;
+    let others = match allowed.from {
+        FromNamespaces::Same => None,
+        FromNamespaces::All => Some(LabelSelector::default()),
+        FromNamespaces::Selector => allowed.selector.clone(),
+    };
+    let others = others.map(|selector| NetworkPolicyPeer {
+        namespace_selector: Some(selector),
+        ..NetworkPolicyPeer::default()
+    });
+    Some([pods(LabelSelector::default())].into_iter().chain(others).collect())
+}
+
+/// Of the cluster's namespace.
+fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
+    NetworkPolicyPeer {
+        pod_selector: Some(selector),
+        ..NetworkPolicyPeer::default()
     }
 }
 
-fn port(name: &str) -> NetworkPolicyPort {
-    NetworkPolicyPort {
-        port: Some(IntOrString::String(name.to_owned())),
-        protocol: Some("TCP".to_owned()),
-        ..NetworkPolicyPort::default()
-    }
+/// By number: not every network resolves the names of ports.
+fn ports(protocol: &str, numbers: &[u16]) -> Vec<NetworkPolicyPort> {
+    let port = |number: &u16| NetworkPolicyPort {
+        port: Some(IntOrString::Int(i32::from(*number))),
+        protocol: Some(protocol.to_owned()),
+        end_port: None,
+    };
+    numbers.iter().map(port).collect()
 }

@@ -1,13 +1,12 @@
 //! The pod of a member. It meets Pod Security "restricted" with a read-only root file system.
 
-use std::sync::LazyLock;
+use std::{collections::BTreeSet, sync::LazyLock};
 
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction,
-        KeyToPath, LocalObjectReference, ObjectFieldSelector, PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec,
-        PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource, SecurityContext, Volume, VolumeMount,
-        WeightedPodAffinityTerm,
+        ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
+        LocalObjectReference, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SecretVolumeSource, Volume,
+        VolumeMount,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
@@ -19,19 +18,16 @@ use kvfleet_crds::{
 use serde_json::{Value, json};
 
 use super::{
-    metadata::matching,
+    inherited,
     paths::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
+    placement, security,
 };
 use crate::{cluster::validate::Validated, hash};
 
-/// The user and group of the image.
-const USER: i64 = 65_532;
-/// Longer than a member takes to hand over, to drain its requests and to close its stores.
-const GRACE_SECONDS: i64 = 75;
 /// A member that replays a long log is given ten minutes before it is restarted.
 const STARTUP_SECONDS: i32 = 600;
-/// Readable by the group alone, which is the pod's own.
-const SECRET_MODE: i32 = 0o440;
+/// About what an idle member uses. A pod without requests is the first that a node evicts.
+const REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
 
 /// Names what shapes a pod: only when it differs is a pod outdated, and restarted. The rendered template does not count, which another version of
 /// the operator may render differently, nor does a default, which another version may add.
@@ -74,6 +70,11 @@ fn shape(spec: &KvClusterSpec) -> Value {
         "podLabels": spec.pod_labels,
         "podAnnotations": spec.pod_annotations,
         "serviceAccountName": spec.service_account_name,
+        "spread": spec.spread,
+        // In a list, because `{}` is not the default here.
+        "podSecurityContext": spec.pod_security_context.as_slice(),
+        "containerSecurityContext": spec.container_security_context,
+        "terminationGracePeriodSeconds": spec.termination_grace_period_seconds,
         "replication": spec.replication,
         "logFormat": spec.logging.format,
     })
@@ -86,47 +87,40 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     let mut annotations = spec.pod_annotations.clone();
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), spec_hash(validated));
     let account = spec.service_account_name.clone();
-    let stated = |list: Vec<LocalObjectReference>| (!list.is_empty()).then_some(list);
-    let pull_secrets = spec
-        .image
-        .pull_secrets
-        .iter()
-        .map(|secret| LocalObjectReference { name: secret.name.clone() });
+    let mut metadata = ObjectMeta {
+        labels: Some(labels),
+        annotations: Some(annotations),
+        ..ObjectMeta::default()
+    };
+    inherited::stamp(&mut metadata, &inherited::of_pods(spec));
     PodTemplateSpec {
-        metadata: Some(ObjectMeta {
-            labels: Some(labels),
-            annotations: Some(annotations),
-            ..ObjectMeta::default()
-        }),
+        metadata: Some(metadata),
         spec: Some(PodSpec {
             service_account_name: Some(account.unwrap_or_else(|| validated.names.service_account())),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
-            image_pull_secrets: stated(pull_secrets.collect()),
-            affinity: Some(spec.affinity.clone().unwrap_or_else(|| spread(validated))),
-            node_selector: (!spec.node_selector.is_empty()).then(|| spec.node_selector.clone()),
+            image_pull_secrets: pull_secrets(validated),
+            affinity: Some(placement::affinity(validated)),
+            node_selector: Some(placement::node_selector(validated)),
             tolerations: (!spec.tolerations.is_empty()).then(|| spec.tolerations.clone()),
-            topology_spread_constraints: (!spec.topology_spread_constraints.is_empty()).then(|| spec.topology_spread_constraints.clone()),
+            topology_spread_constraints: Some(placement::constraints(validated)),
             priority_class_name: spec.priority_class_name.clone(),
-            termination_grace_period_seconds: Some(GRACE_SECONDS),
-            security_context: Some(PodSecurityContext {
-                run_as_non_root: Some(true),
-                run_as_user: Some(USER),
-                run_as_group: Some(USER),
-                fs_group: Some(USER),
-                // A volume of ten million files is not walked at each start.
-                fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-                seccomp_profile: Some(SeccompProfile {
-                    type_: "RuntimeDefault".to_owned(),
-                    localhost_profile: None,
-                }),
-                ..PodSecurityContext::default()
-            }),
+            termination_grace_period_seconds: Some(spec.termination_grace_period_seconds),
+            security_context: Some(security::pod(spec)),
             containers: vec![container(validated)],
             volumes: Some(volumes(validated, config_map)),
             ..PodSpec::default()
         }),
     }
+}
+
+/// Each once: server-side apply refuses a list with a name twice.
+fn pull_secrets(validated: &Validated) -> Option<Vec<LocalObjectReference>> {
+    let own = validated.spec.image.pull_secrets.iter().map(|secret| &secret.name);
+    let mut seen = BTreeSet::new();
+    let names = own.chain(&validated.operator_pull_secrets).filter(|name| seen.insert(*name));
+    let secrets: Vec<_> = names.map(|name| LocalObjectReference { name: name.clone() }).collect();
+    (!secrets.is_empty()).then_some(secrets)
 }
 
 fn container(validated: &Validated) -> Container {
@@ -178,15 +172,7 @@ fn container(validated: &Validated) -> Container {
         readiness_probe: Some(probe("/readyz", 1, 2, 1)),
         liveness_probe: Some(probe("/livez", 10, 3, 5)),
         resources: resources(validated),
-        security_context: Some(SecurityContext {
-            allow_privilege_escalation: Some(false),
-            read_only_root_filesystem: Some(true),
-            capabilities: Some(Capabilities {
-                drop: Some(vec!["ALL".to_owned()]),
-                add: None,
-            }),
-            ..SecurityContext::default()
-        }),
+        security_context: Some(security::container(&validated.spec)),
         volume_mounts: Some(vec![
             mount("config", CONFIG_DIR, true),
             mount("peer-tls", TLS_DIR, true),
@@ -207,6 +193,13 @@ fn resources(validated: &Validated) -> Option<ResourceRequirements> {
     if validated.spec.storage.is_in_memory() && !is_stated {
         let bytes = validated.storage_bytes.saturating_add(PROCESS_MEMORY_MIB << 20);
         resources.requests.insert("memory".to_owned(), Quantity(bytes.to_string()));
+    }
+    // Beside a limit Kubernetes makes the request equal to it.
+    for (name, amount) in REQUESTS.into_iter().filter(|(name, _)| !resources.limits.contains_key(*name)) {
+        resources
+            .requests
+            .entry(name.to_owned())
+            .or_insert_with(|| Quantity(amount.to_owned()));
     }
     resources.to_requirements()
 }
@@ -231,7 +224,7 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
         name: name.to_owned(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(secret_name),
-            default_mode: Some(SECRET_MODE),
+            default_mode: Some(security::secret_mode(&validated.spec)),
             items: Some(
                 keys.iter()
                     .map(|key| KeyToPath {
@@ -268,24 +261,6 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
         secret("jwt", names.jwt_secret(), &[JWKS]),
     ];
     files.into_iter().chain(data).collect()
-}
-
-/// Preferred, not required: five members run on three nodes.
-fn spread(validated: &Validated) -> Affinity {
-    Affinity {
-        pod_anti_affinity: Some(PodAntiAffinity {
-            preferred_during_scheduling_ignored_during_execution: Some(vec![WeightedPodAffinityTerm {
-                weight: 100,
-                pod_affinity_term: PodAffinityTerm {
-                    label_selector: Some(matching(validated.names.shard_selector(validated.shard))),
-                    topology_key: "kubernetes.io/hostname".to_owned(),
-                    ..PodAffinityTerm::default()
-                },
-            }]),
-            ..PodAntiAffinity::default()
-        }),
-        ..Affinity::default()
-    }
 }
 
 #[cfg(test)]

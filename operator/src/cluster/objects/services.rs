@@ -5,6 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use kvfleet_crds::{
+    cluster::IpFamilyPolicy,
     names::{Labels, PORT_ADMIN, PORT_DATA, PORT_PEER},
     spelling,
 };
@@ -20,7 +21,8 @@ pub(super) fn peers(validated: &Validated) -> Service {
             cluster_ip: Some("None".to_owned()),
             publish_not_ready_addresses: Some(true),
             selector: Some(validated.names.selector()),
-            ports: Some(vec![port("peer", PORT_PEER), port("admin", PORT_ADMIN)]),
+            // Members speak TLS of their own on both, which a service mesh must pass on as it is.
+            ports: Some(vec![port("peer", PORT_PEER, "tcp"), port("admin", PORT_ADMIN, "tcp")]),
             ..ServiceSpec::default()
         }),
         ..Service::default()
@@ -32,10 +34,18 @@ pub(super) fn client(validated: &Validated) -> Service {
     let service = &validated.spec.service;
     let mut built = data(validated, validated.names.client_service(), validated.names.selector());
     if !service.annotations.is_empty() {
-        built.metadata.annotations = Some(service.annotations.clone());
+        built
+            .metadata
+            .annotations
+            .get_or_insert_default()
+            .extend(service.annotations.clone());
     }
+    built.metadata.labels.get_or_insert_default().extend(service.labels.clone());
     if let Some(spec) = &mut built.spec {
         spec.type_ = Some(spelling(&service.type_));
+        spec.load_balancer_class.clone_from(&service.load_balancer_class);
+        spec.load_balancer_source_ranges = Some(service.load_balancer_source_ranges.clone()).filter(|ranges| !ranges.is_empty());
+        spec.external_traffic_policy = service.external_traffic_policy.as_ref().map(spelling);
     }
     built
 }
@@ -46,20 +56,25 @@ pub(super) fn primary(validated: &Validated) -> Service {
 }
 
 fn data(validated: &Validated, name: String, selector: Labels) -> Service {
+    let service = &validated.spec.service;
     Service {
         metadata: metadata(validated, name, validated.names.labels()),
         spec: Some(ServiceSpec {
             type_: Some("ClusterIP".to_owned()),
             selector: Some(selector),
-            ports: Some(vec![port("data", PORT_DATA)]),
+            ports: Some(vec![port("data", PORT_DATA, "http")]),
+            // Always stated: left out, Kubernetes would keep the policy that the Service had.
+            ip_family_policy: Some(spelling(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
+            ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(spelling).collect()),
             ..ServiceSpec::default()
         }),
         ..Service::default()
     }
 }
 
-fn port(name: &str, number: u16) -> ServicePort {
+fn port(name: &str, number: u16, app_protocol: &str) -> ServicePort {
     ServicePort {
+        app_protocol: Some(app_protocol.to_owned()),
         name: Some(name.to_owned()),
         port: i32::from(number),
         target_port: Some(IntOrString::String(name.to_owned())),

@@ -23,7 +23,8 @@ pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> Statefu
     let keep = || Some("Retain".to_owned());
     let has_volumes = !validated.spec.storage.is_in_memory();
     let mut metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
-    metadata.annotations = Some(BTreeMap::from([(ANNOTATION_MEMBERS.to_owned(), validated.members.to_string())]));
+    let annotations = metadata.annotations.get_or_insert_default();
+    annotations.insert(ANNOTATION_MEMBERS.to_owned(), validated.members.to_string());
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {

@@ -1,0 +1,41 @@
+//! Who may connect to the members.
+
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Who may connect to the members.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NetworkPolicy {
+    /// Whether a NetworkPolicy is made. Default true.
+    ///
+    /// It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other and to DNS.
+    #[serde(default = "enabled")]
+    pub enabled: bool,
+
+    /// Who may connect to the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any
+    /// address when `service.type` is not ClusterIP.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub data_from: Vec<NetworkPolicyPeer>,
+
+    /// Who may connect to the metrics port, as `from` in a NetworkPolicy. Default: the cluster's namespace.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub metrics_from: Vec<NetworkPolicyPeer>,
+}
+
+impl Default for NetworkPolicy {
+    fn default() -> Self {
+        NetworkPolicy {
+            enabled: enabled(),
+            data_from: Vec::new(),
+            metrics_from: Vec::new(),
+        }
+    }
+}
+
+fn enabled() -> bool {
+    true
+}

@@ -1,0 +1,7 @@
+proves: a default that a newer operator adds changes no spec hash
+file: operator/src/cluster/objects/pod.rs
+find: |2-
+  json!({"storage": {"size": "1Gi"}})
+replace: |2-
+  json!({"storage": {"size": "1Gi"}, "spread": "Required"})
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::fit_tests::"]

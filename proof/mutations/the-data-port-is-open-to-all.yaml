@@ -1,0 +1,7 @@
+proves: the NetworkPolicy opens nothing that was not asked for
+file: operator/src/cluster/objects/network_policy.rs
+find: |2-
+  type_ != ServiceType::ClusterIP
+replace: |2-
+  type_ != ServiceType::LoadBalancer
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::fit_tests::"]

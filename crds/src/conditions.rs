@@ -111,6 +111,10 @@ impl Reason {
     pub const CLUSTER_NOT_FOUND: Self = Self("ClusterNotFound");
     /// Not Accepted: the KvCluster is being deleted.
     pub const CLUSTER_DELETED: Self = Self("ClusterDeleted");
+    /// Not Accepted: `tenancy.allowedNamespaces` of the KvCluster does not allow the Tenant's namespace.
+    pub const NAMESPACE_NOT_ALLOWED: Self = Self("NamespaceNotAllowed");
+    /// Not CredentialsReady: a rotation is due, and the members cannot accept two tokens yet. The current token stays valid.
+    pub const ROTATION_POSTPONED: Self = Self("RotationPostponed");
     /// Not Accepted: another Tenant has the name.
     pub const TENANT_NAME_TAKEN: Self = Self("TenantNameTaken");
     /// Not Accepted: a value is above a ceiling of the cluster.

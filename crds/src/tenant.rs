@@ -16,9 +16,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
-pub use status::{ResolvedClusterRef, TenantStatus, TenantUsage};
+pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
-use crate::rules::{self, Rules};
+use crate::{duration::Duration, rules::{self, Rules}};
 
 /// A DNS label (RFC 1123).
 const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
@@ -57,8 +57,8 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     printcolumn(
         name = "Quota",
         type_ = "string",
-        description = "Storage that the spec asks for",
-        json_path = ".spec.quota.storage"
+        description = "The storage quota in force",
+        json_path = ".status.quota.storage"
     ),
     printcolumn(
         name = "Keys",
@@ -88,7 +88,7 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     "tenantName may not change, appear or disappear: it is in the URLs of the tenant's data, so create another Tenant",
 )))]
 pub struct TenantSpec {
-    /// The KvCluster that holds the tenant, in the Tenant's own namespace. It cannot change.
+    /// The KvCluster that holds the tenant. It cannot change.
     #[schemars(extend("x-kubernetes-validations" = rules::transition(
         "self == oldSelf",
         "clusterRef may not change: the tenant's data would stay behind, so create another Tenant",
@@ -154,6 +154,16 @@ pub struct ClusterRef {
     /// The KvCluster's name.
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
+
+    /// The KvCluster's namespace. Default: the Tenant's own.
+    ///
+    /// A KvCluster of another namespace must allow the Tenant's in its `tenancy.allowedNamespaces`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63), extend("x-kubernetes-validations" = rules::rule(
+        &format!("self.matches('{DNS_LABEL}')"),
+        "clusterRef.namespace must be the name of a namespace: lower-case letters, digits and `-`; leave it out for the Tenant's own",
+    )))]
+    pub namespace: Option<String>,
 }
 
 /// What requests of a tenant are let in.
@@ -190,6 +200,20 @@ pub struct Credentials {
         "credentials.secretName must be the name of a Secret: lower-case letters, digits, `-` and `.`, beginning and ending with a letter or digit",
     )))]
     pub secret_name: Option<String>,
+
+    /// How often the Secret gets a new token, from 10s to 87600h. Default: never.
+    ///
+    /// The previous token stays valid for half of this time, at most 24h. Programs must read the Secret again within that overlap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("credentials.rotateEvery", "10s", "87600h")))]
+    pub rotate_every: Option<Duration>,
+
+    /// Tokens of a lower generation are revoked at once, without overlap. Default 1.
+    ///
+    /// After a leak, set it above `status.credentials.generation`: the Secret gets a new token. Lowering it brings no token back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000_000_u64))]
+    pub min_generation: Option<u64>,
 }
 
 /// What happens to a tenant's data when the Tenant is deleted.

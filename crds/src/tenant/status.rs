@@ -1,6 +1,6 @@
 //! What the operator has observed of a tenant.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,11 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_revision: Option<u64>,
 
+    /// The quota that the cluster holds for the tenant, with defaults resolved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "ResolvedQuota")]
+    pub quota: Option<ResolvedQuota>,
+
     /// What the tenant uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TenantUsage")]
@@ -48,6 +53,37 @@ pub struct TenantStatus {
     /// The Secret that holds the tenant's name, endpoint and token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<String>,
+
+    /// The token that was last written to the Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "CredentialsStatus")]
+    pub credentials: Option<CredentialsStatus>,
+}
+
+/// A tenant's quota, with defaults resolved.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ResolvedQuota {
+    /// Bytes of keys, values and metadata.
+    pub storage: Quantity,
+
+    /// Number of keys.
+    pub keys: u64,
+}
+
+/// The token in a tenant's Secret.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CredentialsStatus {
+    /// The token's generation. It rises with each rotation.
+    pub generation: u64,
+
+    /// When the Secret got this token. `credentials.rotateEvery` counts from here.
+    pub written_at: Time,
+
+    /// When the operator revokes the previous token. Absent when only the current token is valid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_valid_until: Option<Time>,
 }
 
 /// The KvCluster that holds a tenant, with its namespace.

@@ -210,8 +210,25 @@ pub struct TenantConfig {
     pub cluster_generation: u64,
     /// The credential generation that tokens carry; starts at 1.
     pub credential_generation: u64,
+    /// While it is set, tokens of the generation before are accepted too, if they were issued at or after this (Unix seconds): the overlap
+    /// of a rotation. Needs feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_credential_issued_at: Option<u64>,
     /// What is enforced.
     pub limits: TenantLimits,
+}
+
+impl TenantConfig {
+    /// Whether a token of this generation and time of issue is in force, when the current generation came at `current_issued_at`. The time
+    /// counts because a released tenant that a new object adopts may begin its generations again.
+    pub fn accepts_token(&self, current_issued_at: u64, generation: u64, issued_at: u64) -> bool {
+        let earliest = match self.credential_generation.checked_sub(generation) {
+            Some(0) => Some(current_issued_at),
+            Some(1) => self.previous_credential_issued_at,
+            _ => None,
+        };
+        earliest.is_some_and(|earliest| issued_at >= earliest)
+    }
 }
 
 /// Whether a tenant is served.

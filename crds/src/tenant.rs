@@ -18,7 +18,10 @@ use serde::{Deserialize, Serialize};
 pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
-use crate::{duration::Duration, rules::{self, Rules}};
+use crate::{
+    duration::Duration,
+    rules::{self, Rules},
+};
 
 /// A DNS label (RFC 1123).
 const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";

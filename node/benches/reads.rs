@@ -95,6 +95,7 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
         generation: 1,
         cluster_generation: 1,
         credential_generation: 1,
+        previous_credential_issued_at: None,
         limits,
     };
     let mut apply = |commands: Vec<Command>| {

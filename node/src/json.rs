@@ -52,6 +52,7 @@ mod tests {
             generation: 1,
             cluster_generation: 1,
             credential_generation: 1,
+            previous_credential_issued_at: None,
             limits,
         };
         serde_json::to_value(config).expect("serialises")

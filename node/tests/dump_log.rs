@@ -50,6 +50,7 @@ fn commands() -> Vec<Command> {
         generation: 1,
         cluster_generation: 2,
         credential_generation: 3,
+        previous_credential_issued_at: None,
         limits: TenantLimits::default(),
     };
     let settings = Settings {

@@ -7,17 +7,22 @@ mod apply;
 mod binding;
 mod cleanup;
 mod concerns;
+mod consent;
 mod fetch;
+mod figures;
 pub mod finalizer;
 #[cfg(test)]
 mod fixtures;
 mod members;
 mod names;
+mod notes;
 mod objects;
 mod outcome;
 mod place;
 mod rejection;
 mod resolve;
+mod rotation;
+mod rounds;
 mod secrets;
 mod shared;
 mod signers;
@@ -27,20 +32,25 @@ mod survey;
 mod turns;
 mod validate;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::{channel::mpsc::UnboundedReceiver, future};
+use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::Tenant;
 
 use self::{
     apply::apply,
     cleanup::clean_up,
-    fetch::fetch,
+    fetch::{Group, fetch},
     names::Names,
-    outcome::{Acceptance, CredentialsState, Progress, Report},
+    notes::Notes,
+    outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
     place::place,
     shared::Shared,
-    status::{Notes, report},
+    status::report,
     validate::validate,
 };
 use crate::{
@@ -56,8 +66,8 @@ use crate::{
 /// How many Tenants are worked on at a time: a thousand that are applied together wait for members, not for the processor. [`turns`] keep
 /// one cluster from taking all of it.
 const CONCURRENCY: u16 = 64;
-/// What is watched needs no second look; this is for what is not thought of.
-const CALM: Duration = Duration::from_secs(300);
+/// A rotation is due by the wall clock, which a timer does not follow.
+const LONGEST: Duration = Duration::from_secs(3_600);
 /// While the key that signs is not there.
 const SOON: Duration = Duration::from_millis(500);
 /// While a cluster could not settle it.
@@ -76,9 +86,10 @@ pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: Unbou
     let (shared, namespaces) = Shared::new(context.clone());
     let shared = Arc::new(shared);
     let tenants = Tenants { shared: shared.clone() };
-    future::join3(
+    future::join4(
         controller::run(&context, tenants, context.caches.tenant_scopes(), triggers, CONCURRENCY),
-        survey::run(&shared, changes),
+        rounds::run(&shared, changes),
+        shared.consents.run(),
         secrets::run(&shared, namespaces),
     )
     .await;
@@ -94,27 +105,46 @@ impl Reconciler for Tenants {
         if tenant.metadata.deletion_timestamp.is_some() {
             return clean_up(shared, tenant, &names).await;
         }
-        let fetched = fetch(shared, tenant, &names).await;
+        if let Some(wait) = memory.notes.awaits_echo(tenant, Instant::now()) {
+            return Ok(Some(wait));
+        }
+        let fetched = match fetch(shared, tenant, &names).await {
+            Ok(fetched) => fetched,
+            Err(error) => {
+                let stopped = Outcome::stopped(error, tenant, &names);
+                return report(&shared.context, tenant, &names, stopped, memory)
+                    .await
+                    .map(|_| Some(PATIENTLY));
+            }
+        };
         let recorded = fetched.group.recorded(&names);
-        let verdict = validate(tenant, &names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
+        let validate = |()| validate(tenant, &names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
+        let verdict = fetched.consent.clone().and_then(validate);
         let Some(mut outcome) = Box::pin(place(shared, tenant, &names, &fetched, verdict)).await else {
             return Ok(fetched.group.again());
         };
-        apply(shared, tenant, &names, &fetched, &mut outcome).await;
+        Box::pin(apply(shared, tenant, &names, &fetched, &mut outcome, &mut memory.notes.secret)).await;
         let report = report(&shared.context, tenant, &names, outcome, memory).await?;
-        Ok(Some(fetched.group.again().unwrap_or_else(|| next_look(&report))))
+        Ok(match &fetched.group {
+            Group::Reached { .. } => next_look(tenant, &report),
+            unasked => unasked.again(),
+        })
     }
 }
 
-fn next_look(report: &Report) -> Duration {
-    match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Unknown(_) | Acceptance::Refused(_), _, _) => PATIENTLY,
-        // The end of a pause is watched.
-        (Acceptance::Paused, _, _) => CALM,
-        (Acceptance::Accepted, Progress::Behind(_), _) => BEHIND,
-        (Acceptance::Accepted, Progress::NotPlaced, _) => SOON,
-        (Acceptance::Accepted, Progress::InForce, CredentialsState::Pending(_)) => SOON,
-        (Acceptance::Rejected(_), _, _) | (_, _, CredentialsState::NotOwned(_) | CredentialsState::Refused(_)) => RARELY,
-        (Acceptance::Accepted, Progress::InForce, CredentialsState::Written) => CALM,
-    }
+/// None for a Tenant at rest: watches and the survey of its cluster find whatever concerns it.
+fn next_look(tenant: &Tenant, report: &Report) -> Option<Duration> {
+    let unfinished = match (&report.acceptance, &report.progress, &report.credentials) {
+        (Acceptance::Unknown(_) | Acceptance::Refused(_), _, _) => Some(PATIENTLY),
+        (Acceptance::Paused, _, _) => None,
+        (Acceptance::Accepted, Progress::Behind(_), _) => Some(BEHIND),
+        (Acceptance::Accepted, Progress::NotPlaced, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => Some(SOON),
+        (_, _, CredentialsState::NotOwned(_) | CredentialsState::Refused(_) | CredentialsState::Overdue) => Some(RARELY),
+        (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.placed.as_ref().map(|_| RARELY),
+        (_, _, CredentialsState::Written) => None,
+    };
+    let token = report.token.as_ref().filter(|_| report.credentials == CredentialsState::Written);
+    let rotation = token.and_then(|token| rotation::next_change(tenant, token, Timestamp::now()));
+    let rotation = rotation.map(|wait| wait.clamp(PATIENTLY, LONGEST));
+    [unfinished, rotation, report.again].into_iter().flatten().min()
 }

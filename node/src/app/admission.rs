@@ -129,12 +129,10 @@ impl Principal {
     fn tenant(&self, view: &View) -> Option<Arc<Tenant>> {
         let Principal::Bearer(claims) = self;
         let tenant = view.tenant(&claims.sub)?;
-        // The id, because a later tenant of the same name is another; the time of issue, because a released tenant that is taken over by
-        // a new object keeps its id and may begin its generations again.
+        // The id, because a later tenant of the same name is another.
         let accepted = tenant.state == TenantState::Active
             && tenant.id.0 == claims.tid
-            && tenant.config.credential_generation == claims.r#gen
-            && claims.iat >= tenant.credential_issued_at;
+            && tenant.config.accepts_token(tenant.credential_issued_at, claims.r#gen, claims.iat);
         accepted.then_some(tenant)
     }
 }

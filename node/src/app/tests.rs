@@ -124,6 +124,7 @@ impl Member {
             generation,
             cluster_generation: 1,
             credential_generation: generation,
+            previous_credential_issued_at: None,
             limits,
         };
         let put = Command::PutTenant {

@@ -263,6 +263,7 @@ mod tests {
                 generation: 1,
                 cluster_generation: 1,
                 credential_generation: 1,
+                previous_credential_issued_at: None,
                 limits: TenantLimits {
                     quota_keys,
                     max_key_length: 2_048,

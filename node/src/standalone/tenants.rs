@@ -70,6 +70,7 @@ impl Wanted {
             generation: 1,
             cluster_generation: 1,
             credential_generation: 1,
+            previous_credential_issued_at: None,
             limits: TenantLimits::default(),
         };
         Wanted {

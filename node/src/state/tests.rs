@@ -295,6 +295,7 @@ fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
         generation: 1,
         cluster_generation: 1,
         credential_generation: 1,
+        previous_credential_issued_at: None,
         limits,
     }
 }

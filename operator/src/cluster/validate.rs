@@ -63,6 +63,13 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         field: "replicas",
         problem: format!("{} is negative: give 1, 3, 5 or 7", spec.replicas),
     })?;
+    if spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector && !config.watch_namespaces.is_empty() {
+        return Err(Error::InvalidSpec {
+            field: "tenancy.allowedNamespaces.from",
+            problem: "Selector needs the labels of namespaces, which an operator with watchNamespaces may not read: use Same or All"
+                .to_owned(),
+        });
+    }
     let generation = cluster.metadata.generation.unwrap_or_default();
     let limits = &spec.limits;
     let settings = Settings {

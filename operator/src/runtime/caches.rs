@@ -9,6 +9,7 @@ pub mod kept;
 mod nodes;
 pub mod scope;
 pub mod stores;
+pub mod tenants;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -87,6 +88,7 @@ fn decisive(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         claims,
         // Waited for by their controller, and by nothing else: a list of Tenants that does not come holds up no KvCluster.
         tenants: _,
+        tenant_index: _,
         // Only lets a primary hand over sooner than its eviction would.
         cordoned: _,
         // Only spare a read of what is as wanted.
@@ -144,9 +146,35 @@ impl Caches {
             .is_some_and(|stores| stores.tenants.listed.load(Ordering::Relaxed))
     }
 
+    /// Whether the operator works in a namespace.
+    pub fn watches(&self, namespace: &str) -> bool {
+        self.stores(namespace).is_some()
+    }
+
+    pub fn tenant(&self, tenant: &Key) -> Option<Arc<Tenant>> {
+        self.stores(&tenant.0)?.tenants.get(tenant)
+    }
+
+    /// The Tenants that name a cluster, in any namespace, whether or not it consents.
     pub fn tenants(&self, cluster: &Key) -> Vec<Arc<Tenant>> {
-        self.stores(&cluster.0)
-            .map_or_else(Vec::new, |stores| stores.tenants.of_cluster(cluster))
+        self.tenants_named(cluster, None)
+    }
+
+    /// Those of them that want a tenant name; with none, all.
+    pub fn tenants_named(&self, cluster: &Key, name: Option<&str>) -> Vec<Arc<Tenant>> {
+        let found = |stores: &Stores| stores.tenant_index.lock().of_cluster(cluster, name, |key| stores.tenants.get(key));
+        self.scopes.iter().flat_map(found).collect()
+    }
+
+    pub fn tenants_in(&self, namespace: &str) -> Vec<Arc<Tenant>> {
+        let Some(stores) = self.stores(namespace) else { return Vec::new() };
+        let index = stores.tenant_index.lock();
+        index.in_namespace(namespace).filter_map(|key| stores.tenants.get(&key)).collect()
+    }
+
+    pub fn has_tenants_in(&self, namespace: &str) -> bool {
+        self.stores(namespace)
+            .is_some_and(|stores| stores.tenant_index.lock().in_namespace(namespace).next().is_some())
     }
 
     /// The pods of a cluster's members, by name.

@@ -3,19 +3,22 @@
 //!
 //! In: the tenant as placed. Out: [`CredentialsState`]. Absent: anyone else's Secret, which is never written over nor deleted.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{
     Api, Resource, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant};
+use serde_json::json;
 
 use super::{
     fetch::Fetched,
     names::Names,
+    notes::KnownSecret,
     objects::{Credentials, secret},
     outcome::{Acceptance, CredentialsState, Outcome},
+    rotation,
     shared::Shared,
 };
 use crate::{
@@ -28,16 +31,30 @@ use crate::{
 };
 
 /// Writes the credentials of a tenant that has its place, also where only an earlier generation was taken. A pause lets nothing through.
-pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fetched, outcome: &mut Outcome) {
-    let report = &mut outcome.report;
-    let (Some(cluster), Some(placed)) = (&fetched.cluster, &report.placed) else {
-        return;
-    };
-    if report.acceptance == Acceptance::Paused {
-        return;
+pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fetched, outcome: &mut Outcome, known: &mut KnownSecret) {
+    if shared.doubted.lock().remove(&key(tenant)) {
+        *known = KnownSecret::Nothing;
     }
-    let work = write(shared, tenant, names, cluster, placed);
-    match shared.bindings.with(&names.namespace, work).await {
+    let report = &mut outcome.report;
+    let found = match (&fetched.cluster, &report.placed) {
+        (Some(cluster), Some(placed)) if report.acceptance != Acceptance::Paused => {
+            let work = write(shared, tenant, names, cluster, placed, known);
+            let found = shared.bindings.with(&names.namespace, work).await;
+            if matches!(found, Ok(CredentialsState::Written)) {
+                report.token = Some(rotation::delivered(tenant, placed, Timestamp::now()));
+            }
+            found
+        }
+        _ if report.credentials == CredentialsState::Written && *known == KnownSecret::Nothing => {
+            shared
+                .bindings
+                .with(&names.namespace, confirm(&shared.context, tenant, names, known))
+                .await
+        }
+        _ => return,
+    };
+    match found {
+        Ok(CredentialsState::Written) if outcome.is_rotation_postponed => report.credentials = CredentialsState::Overdue,
         Ok(credentials) => report.credentials = credentials,
         Err(error) => {
             report.credentials = CredentialsState::Refused(chain(&error));
@@ -46,12 +63,26 @@ pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fe
     }
 }
 
+/// No token can be made now. Status still must not speak of a Secret that is gone.
+async fn confirm(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
+    if owned(context, tenant, &names.secret).await?.is_none() {
+        let why = format!(
+            "the Secret {} is gone: it is written again once the Tenant is accepted",
+            names.secret
+        );
+        return Ok(CredentialsState::Pending(why));
+    }
+    *known = KnownSecret::Exists;
+    Ok(CredentialsState::Written)
+}
+
 async fn write(
     shared: &Shared,
     tenant: &Tenant,
     names: &Names,
     cluster: &KvCluster,
     placed: &TenantStatus,
+    known: &mut KnownSecret,
 ) -> Result<CredentialsState, Error> {
     let name = names.secret.as_str();
     let Some(cluster_id) = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref()) else {
@@ -74,6 +105,11 @@ async fn write(
         },
         &signer,
     );
+    let holds = KnownSecret::Holds(crate::hash::short(json!(wanted).to_string().as_bytes()));
+    if *known == holds {
+        return Ok(CredentialsState::Written);
+    }
+    *known = KnownSecret::Nothing;
     match apply_object(&shared.context, wanted).await {
         Ok(()) => {}
         Err(Error::NotOwned { .. }) => {
@@ -91,6 +127,7 @@ async fn write(
     if let Some(former) = former.filter(|former| *former != name) {
         remove(&shared.context, tenant, former).await?;
     }
+    *known = holds;
     Ok(CredentialsState::Written)
 }
 
@@ -103,24 +140,31 @@ pub async fn remove_secret(shared: &Shared, tenant: &Tenant, names: &Names) -> R
     shared.bindings.with(&names.namespace, work).await
 }
 
-/// If it is this Tenant's.
-async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Error> {
+/// The uid of a Secret, if it is this Tenant's.
+async fn owned(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<String>, Error> {
     let (namespace, _) = key(tenant);
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
     let live = api
         .get_metadata_opt(name)
         .await
         .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
-    let Some(live) = live else { return Ok(()) };
+    let Some(live) = live else { return Ok(None) };
     let owned = live
         .owner_references()
         .iter()
         .any(|owner| owner.controller == Some(true) && Some(&owner.uid) == tenant.meta().uid.as_ref());
-    if !owned {
+    Ok(live.uid().filter(|_| owned))
+}
+
+/// If it is this Tenant's.
+async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Error> {
+    let Some(uid) = owned(context, tenant, name).await? else {
         return Ok(());
-    }
+    };
+    let (namespace, _) = key(tenant);
+    let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
     let parameters = DeleteParams::default().preconditions(Preconditions {
-        uid: live.uid(),
+        uid: Some(uid),
         resource_version: None,
     });
     match api.delete(name, &parameters).await {

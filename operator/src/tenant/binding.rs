@@ -80,6 +80,14 @@ impl Bindings {
         Ok(())
     }
 
+    /// Gives the right again after it was taken away by hand.
+    pub async fn restore(&self, namespace: &str) {
+        self.known.lock().bound.remove(namespace);
+        if let Err(error) = self.give(namespace).await {
+            tracing::debug!(namespace, error = %chain(&error), "the right on Secrets could not be given again");
+        }
+    }
+
     /// Whether the operator may work with Secrets in a namespace, as far as is known.
     pub fn is_bound(&self, namespace: &str) -> bool {
         let known = self.known.lock();
@@ -121,9 +129,7 @@ impl Bindings {
             tracing::warn!(error = %chain(&error), "bindings that an operator before this one made cannot be looked for");
         }
         let mut empty = self.known.lock().bound.clone();
-        for tenant in tenants.iter().flat_map(|tenants| tenants.store.state()) {
-            empty.remove(&tenant.namespace().unwrap_or_default());
-        }
+        empty.retain(|namespace| !self.context.caches.has_tenants_in(namespace));
         for namespace in empty {
             self.known.lock().bound.remove(&namespace);
             let api: Api<RoleBinding> = Api::namespaced(self.context.client.clone(), &namespace);

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use kube::{Api, ResourceExt};
+use kube::{Api, runtime::events::EventType};
 use kvfleet_api::{
     Code,
-    tenant::{DeleteMode, TenantState},
+    tenant::{DeleteMode, TenantState, TenantStatus},
 };
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
 
@@ -35,33 +35,47 @@ pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result
     if !finalizer::is_on(tenant) {
         return Ok(None);
     }
-    let fetched = fetch(shared, tenant, names).await;
+    let fetched = fetch(shared, tenant, names).await?;
+    let wait = async |why: &str| {
+        let why = if fetched.consent.is_ok() {
+            why
+        } else {
+            "the KvCluster has not confirmed the deletion"
+        };
+        write_deleting(&shared.context, tenant, why).await
+    };
     match (&fetched.cluster, &fetched.group) {
+        // The way out when the cluster cannot be asked: the policy was changed, and the survey releases the tenant.
+        _ if tenant.spec.deletion_policy == DeletionPolicy::Retain => {}
         (None, _) => {
-            if cluster_exists(shared, names).await? {
+            if fetched.consent.is_ok() && cluster_exists(shared, names).await? {
                 return Ok(Some(AGAIN));
             }
+            warn_of_data_left(shared, tenant).await;
         }
-        // Its data goes, or stays, with the cluster.
-        (Some(cluster), _) if cluster.metadata.deletion_timestamp.is_some() => {}
+        (Some(cluster), _) if cluster.metadata.deletion_timestamp.is_some() => warn_of_data_left(shared, tenant).await,
         (Some(cluster), _) if !can_hold(cluster, tenant) => {}
-        // Nothing is released or destroyed during a pause, and the finalizer stays until it ends.
+        // Nothing is released or destroyed during a pause, and the finalizer stays until it ends, which is watched.
         (Some(cluster), _) if cluster.spec.maintenance.paused => {
-            write_deleting(&shared.context, tenant, "the KvCluster is paused (maintenance.paused)").await?;
-            return Ok(Some(AGAIN));
+            wait("the KvCluster is paused (maintenance.paused)").await?;
+            return Ok(None);
         }
         (Some(_), Group::Unavailable(why) | Group::Unreachable { why, .. }) => {
-            write_deleting(&shared.context, tenant, why).await?;
+            wait(why).await?;
             return Ok(fetched.group.again());
         }
         (Some(_), Group::Busy { again }) => return Ok(Some(*again)),
         (Some(_), Group::Reached { members, .. }) => {
-            let stored = fetched.group.stored_for(tenant);
-            match (tenant.spec.deletion_policy, stored) {
-                (_, None) => {}
-                (DeletionPolicy::Delete, Some(_)) => destroy(members, tenant, names).await?,
-                (DeletionPolicy::Retain, Some(stored)) if stored.state == TenantState::Active => release(members, stored).await?,
-                (DeletionPolicy::Retain, Some(_)) => {}
+            if let Some(stored) = fetched.group.stored().filter(|stored| is_its_data(stored, names)) {
+                // The cache may show a policy that has been changed since, or a Tenant that has a successor by now.
+                let Some(live) = finalizer::read(&shared.context.client, tenant).await? else {
+                    return Ok(None);
+                };
+                match live.spec.deletion_policy {
+                    DeletionPolicy::Delete => destroy(members, stored, names).await?,
+                    DeletionPolicy::Retain if stored.state == TenantState::Active => release(members, stored).await?,
+                    DeletionPolicy::Retain => {}
+                }
             }
         }
     }
@@ -76,9 +90,25 @@ pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result
     Ok(None)
 }
 
-async fn destroy(members: &Members, tenant: &Tenant, names: &Names) -> Result<(), Error> {
-    let (name, uid) = (names.tenant.as_str(), tenant.uid().unwrap_or_default());
-    let uid = uid.as_str();
+/// Also what a predecessor of the same namespace and name left, which this Tenant would have adopted.
+fn is_its_data(stored: &TenantStatus, names: &Names) -> bool {
+    stored.config.owner == names.owner
+}
+
+/// Its data goes, or stays, with the volumes of the cluster.
+async fn warn_of_data_left(shared: &Shared, tenant: &Tenant) {
+    if tenant.status.as_ref().is_some_and(|status| status.shard.is_some()) {
+        let note =
+            "the KvCluster went first, so the tenant's data was not deleted: if its volume claims were retained, delete them to destroy it";
+        shared
+            .context
+            .event(tenant, EventType::Warning, "DataNotDeleted", "Delete", note.to_owned())
+            .await;
+    }
+}
+
+async fn destroy(members: &Members, stored: &TenantStatus, names: &Names) -> Result<(), Error> {
+    let (name, uid) = (stored.name.as_str(), stored.config.uid.as_str());
     let answer = members
         .ask("delete the tenant", |client, address| async move {
             client.delete_tenant(address, name, uid, DeleteMode::Delete).await
@@ -114,4 +144,22 @@ async fn cluster_exists(shared: &Shared, names: &Names) -> Result<bool, Error> {
         .await
         .map_err(Error::kubernetes(format!("read KvCluster {name}")))?;
     Ok(live.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tenant::fixtures::{placed, tenant};
+
+    #[test]
+    fn a_tenant_destroys_the_data_of_its_predecessor_and_of_no_rival() {
+        let mut acme = tenant("name: acme, uid: u2", "");
+        assert!(is_its_data(&placed(), &Names::of(&acme)));
+        assert!(!is_its_data(
+            &placed(),
+            &Names::of(&tenant("name: rival, uid: u3", "tenantName: acme"))
+        ));
+        acme.metadata.namespace = Some("other".to_owned());
+        assert!(!is_its_data(&placed(), &Names::of(&acme)));
+    }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
     KvCluster,
@@ -31,6 +32,8 @@ struct Sight {
     /// The member that formed the group: another one has formed another group, whose log begins again.
     founder: Option<String>,
     available: Option<String>,
+    /// Two changes may be seen as none, while a Tenant was looked at between them and waits for the second.
+    available_since: Option<Time>,
 }
 
 impl Concerns {
@@ -69,6 +72,7 @@ impl Sight {
             is_going: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
             cluster_id: status.and_then(|status| status.cluster_id.clone()),
             founder: status.and_then(|status| status.shards.iter().find_map(|shard| shard.bootstrap_id.clone())),
+            available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }
     }

@@ -11,25 +11,26 @@ use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{
     KvCluster, Tenant,
-    conditions::{ConditionStatus, ConditionType, find},
+    conditions::{ConditionStatus, ConditionType, Reason, find},
 };
 
 use super::{
+    consent::Consent,
     members::Members,
-    names::{Names, tenant_name},
+    names::Names,
+    rejection::Rejection,
     shared::Shared,
     turns::{Pass, Turn},
     validate::Recorded,
 };
 use crate::error::{Error, chain};
 
-/// While the cluster is not available: that it is again is watched.
-const WATCHED: Duration = Duration::from_secs(60);
-
 pub struct Fetched {
+    /// None also for a Tenant that has no consent and no data there: what is not fetched cannot leak.
     pub cluster: Option<Arc<KvCluster>>,
+    pub consent: Consent,
     pub group: Group,
-    /// Other Tenants of the cluster with the same name.
+    /// Other Tenants of the cluster with the same name, of allowed namespaces.
     pub rivals: Vec<Arc<Tenant>>,
 }
 
@@ -79,13 +80,13 @@ impl Group {
     /// When to look again because of what was found here; none where the rest decides.
     pub fn again(&self) -> Option<Duration> {
         match self {
-            Group::Unavailable(_) => Some(WATCHED),
             Group::Unreachable { again, .. } | Group::Busy { again } => Some(*again),
-            Group::Reached { .. } => None,
+            // That the cluster is available again is watched.
+            Group::Unavailable(_) | Group::Reached { .. } => None,
         }
     }
 
-    fn stored(&self) -> Option<&TenantStatus> {
+    pub fn stored(&self) -> Option<&TenantStatus> {
         match self {
             Group::Unavailable(_) | Group::Unreachable { .. } | Group::Busy { .. } => None,
             Group::Reached { stored, .. } => stored.as_deref(),
@@ -101,16 +102,45 @@ fn recorded<'a>(owner: &str, stored: Option<&'a TenantStatus>) -> Recorded<'a> {
     }
 }
 
-pub async fn fetch(shared: &Shared, tenant: &Tenant, names: &Names) -> Fetched {
+/// # Errors
+/// [`Error::Kubernetes`] when it cannot be found out whether the cluster consents.
+pub async fn fetch(shared: &Shared, tenant: &Tenant, names: &Names) -> Result<Fetched, Error> {
     let caches = &shared.context.caches;
-    let cluster = caches.cluster(&names.cluster);
-    let group = match &cluster {
-        None => Group::Unavailable("there is no cluster".to_owned()),
-        Some(cluster) => reach(shared, tenant, names, cluster).await,
+    let mut fetched = Fetched {
+        cluster: caches.cluster(&names.cluster),
+        consent: Ok(()),
+        group: Group::Unavailable("there is no cluster".to_owned()),
+        rivals: Vec::new(),
     };
-    let mut rivals = caches.tenants(&names.cluster);
-    rivals.retain(|other| other.uid() != tenant.uid() && tenant_name(other) == names.tenant);
-    Fetched { cluster, group, rivals }
+    let Some(cluster) = fetched.cluster.clone() else {
+        let namespace = &names.cluster.0;
+        if !caches.watches(namespace) {
+            fetched.consent = Err(Rejection {
+                reason: Reason::CLUSTER_NOT_FOUND,
+                message: format!(
+                    "clusterRef.namespace is {namespace}, where the operator does not work: add it to the chart's watchNamespaces"
+                ),
+            });
+        }
+        return Ok(fetched);
+    };
+    fetched.consent = shared.consents.ask(&cluster, &names.namespace).await?;
+    // A stranger costs the members no request and the cluster's Tenants no turn.
+    if fetched.consent.is_err() && !was_placed(shared, tenant, names) {
+        fetched.cluster = None;
+        return Ok(fetched);
+    }
+    fetched.group = reach(shared, tenant, names, &cluster).await;
+    fetched.rivals = caches.tenants_named(&names.cluster, Some(&names.tenant));
+    let is_allowed = |other: &Tenant| shared.consents.is_given(&cluster, &other.namespace().unwrap_or_default());
+    fetched.rivals.retain(|other| other.uid() != tenant.uid() && is_allowed(other));
+    Ok(fetched)
+}
+
+/// Status says so; or, where that was never written or was erased, the last survey.
+fn was_placed(shared: &Shared, tenant: &Tenant, names: &Names) -> bool {
+    let surveyed = shared.figures.get(&names.cluster, tenant.metadata.uid.as_deref());
+    surveyed.is_some() || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
 }
 
 async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvCluster) -> Group {

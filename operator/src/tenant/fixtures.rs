@@ -28,6 +28,7 @@ pub(super) fn placed() -> TenantStatus {
             generation: 3,
             cluster_generation: 5,
             credential_generation: 1,
+            previous_credential_issued_at: None,
             limits: TenantLimits::default(),
         },
         credential_issued_at: 0,

@@ -9,13 +9,13 @@ use kvfleet_crds::{
 };
 
 use crate::runtime::{
-    caches::stores::cluster_of,
+    caches::tenants::{cluster_of, tenant_name},
     key::{Key, key},
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Names {
-    /// The namespace of the Tenant, its KvCluster and its Secret.
+    /// The namespace of the Tenant and its Secret.
     pub namespace: String,
     pub cluster: Key,
     /// `<namespace>/<name>` of the Tenant: the owner that the cluster's log knows.
@@ -34,18 +34,13 @@ impl Names {
         let secret = tenant.spec.credentials.secret_name.clone();
         Names {
             endpoint: tenant_endpoint(&ClusterNames::new(&cluster.1).endpoint(&cluster.0), &name),
-            namespace: cluster.0.clone(),
+            namespace: key(tenant).0,
             cluster,
             owner: owner(tenant),
             tenant: name,
             secret: secret.unwrap_or_else(|| credentials_secret(&tenant.name_any())),
         }
     }
-}
-
-/// The tenant's name in URLs and in the log.
-pub fn tenant_name(tenant: &Tenant) -> String {
-    tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
 }
 
 /// `<namespace>/<name>` of a Tenant.

@@ -2,8 +2,10 @@
 //!
 //! In: the steps. Out: an [`Outcome`]. Absent: the words for people.
 
+use std::time::Duration;
+
 use kvfleet_api::tenant as placed;
-use kvfleet_crds::Tenant;
+use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
 
 use super::{names::Names, rejection::Rejection};
 use crate::error::{Error, chain};
@@ -15,6 +17,8 @@ pub struct Outcome {
     pub report: Report,
     /// Whether a quota was just set below what is in use.
     pub over_quota: bool,
+    /// Whether a rotation is due that the members cannot carry out.
+    pub is_rotation_postponed: bool,
     /// What stopped a step.
     pub trouble: Option<Error>,
 }
@@ -30,6 +34,10 @@ pub struct Report {
     pub progress: Progress,
     /// How the Secret stands.
     pub credentials: CredentialsState,
+    /// The token that this look found in the Secret, or wrote there.
+    pub token: Option<CredentialsStatus>,
+    /// When a step wants another look, for work that the conditions do not show.
+    pub again: Option<Duration>,
 }
 
 /// Whether the cluster takes the tenant.
@@ -63,6 +71,8 @@ pub enum Progress {
 pub enum CredentialsState {
     /// As it should be.
     Written,
+    /// It holds a valid token, which is overdue for rotation.
+    Overdue,
     /// Not there yet, and why.
     Pending(String),
     /// A Secret of this name belongs to another owner.
@@ -80,7 +90,10 @@ impl Outcome {
                 placed,
                 progress: Progress::NotPlaced,
                 credentials: keep_credentials(tenant, names),
+                token: None,
+                again: None,
             },
+            is_rotation_postponed: false,
             over_quota: false,
             trouble: None,
         }

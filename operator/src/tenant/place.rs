@@ -1,27 +1,31 @@
 //! The tenant's place in the log: there, as validated, and in force.
 //!
 //! In: what was fetched, and whether the cluster takes the tenant. Out: an [`Outcome`]. What is stored already is not proposed again, so a
-//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided; and Kubernetes, but for two confirmations by
+//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided; and Kubernetes, but for confirmations by
 //! uncached reads.
 
 use std::time::{Duration, Instant};
 
+use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_api::{
     Code,
-    tenant::{DeleteMode, TenantConfig, TenantState, TenantStatus},
+    tenant::{Access, DeleteMode, TenantConfig, TenantState, TenantStatus},
 };
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{
+    consent::Consent,
     fetch::{Fetched, Group},
     finalizer,
     members::Members,
     names::Names,
     outcome::{Acceptance, Outcome, Progress},
     rejection::Rejection,
+    resolve,
+    rotation::{self, Tokens},
     shared::Shared,
-    validate::Validated,
+    validate::{Validated, with_limits},
 };
 use crate::{
     error::{Error, Kind, chain},
@@ -32,6 +36,12 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The first and the longest pause between two looks.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(100));
+
+/// What the log is to hold.
+struct Wanted {
+    validated: Validated,
+    tokens: Tokens,
+}
 
 enum Placement {
     /// The log has the configuration.
@@ -62,21 +72,23 @@ pub async fn place(
     if let Err(error) = finalizer::follow(&shared.context.client, tenant).await {
         return Some(Outcome::stopped(error, tenant, names));
     }
-    // What was accepted last stays in force.
-    let kept = || fetched.group.stored_for(tenant).cloned().map(Box::new);
     let is_paused = |cluster: &KvCluster| cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
     let (cluster, validated) = match (&fetched.cluster, verdict) {
-        (Some(cluster), _) if is_paused(cluster) => return found(Acceptance::Paused, kept()),
+        (Some(cluster), _) if is_paused(cluster) && fetched.consent.is_ok() => {
+            return found(Acceptance::Paused, fetched.group.stored_for(tenant).cloned().map(Box::new));
+        }
         (Some(cluster), Ok(validated)) => (cluster, validated),
         (None, Ok(_)) => return found(Acceptance::Unknown("there is no cluster".to_owned()), None),
-        (_, Err(rejection)) => return found(Acceptance::Rejected(rejection), kept()),
+        (None, Err(rejection)) => return found(Acceptance::Rejected(rejection), None),
+        (Some(cluster), Err(rejection)) => return Box::pin(reject(shared, tenant, names, fetched, cluster, rejection)).await,
     };
     let (members, stored) = match &fetched.group {
         Group::Unavailable(why) | Group::Unreachable { why, .. } => return found(Acceptance::Unknown(why.clone()), None),
         Group::Busy { .. } => return None,
         Group::Reached { members, stored, .. } => (members, stored.as_deref()),
     };
-    match settle(shared, tenant, names, cluster, &validated, members, stored).await {
+    let tokens = rotation::wanted(tenant, stored, Timestamp::now());
+    match settle(shared, tenant, names, cluster, &Wanted { validated, tokens }, members, stored).await {
         Err(error) => Some(Outcome::stopped(error, tenant, names)),
         Ok(Placement::Refused(rejection)) => found(Acceptance::Rejected(rejection), None),
         Ok(Placement::Unsettled(why)) => found(Acceptance::Unknown(why), None),
@@ -85,7 +97,9 @@ pub async fn place(
             behind,
             over_quota,
         }) => {
+            let is_rotation_postponed = Tokens::of(&status) != tokens;
             let mut outcome = Outcome::new(Acceptance::Accepted, Some(status), tenant, names);
+            outcome.is_rotation_postponed = is_rotation_postponed;
             outcome.over_quota = over_quota;
             outcome.report.progress = match behind.is_empty() {
                 true => Progress::InForce,
@@ -96,17 +110,70 @@ pub async fn place(
     }
 }
 
+/// A Tenant that is rejected, and may have been accepted before.
+async fn reject(
+    shared: &Shared,
+    tenant: &Tenant,
+    names: &Names,
+    fetched: &Fetched,
+    cluster: &KvCluster,
+    mut rejection: Rejection,
+) -> Option<Outcome> {
+    let own = fetched.group.stored_for(tenant);
+    let may_write = !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
+    let (mut placed, mut is_in_force, mut is_rotation_postponed, mut again) = (own.cloned().map(Box::new), false, false, None);
+    match (&fetched.group, own) {
+        (Group::Busy { .. }, _) => return None,
+        (Group::Reached { members, .. }, Some(own)) if may_write => {
+            let wanted = kept(tenant, cluster, own, &fetched.consent, Timestamp::now());
+            match settle(shared, tenant, names, cluster, &wanted, members, Some(own)).await {
+                Ok(Placement::Placed { status, behind, .. }) => {
+                    (is_in_force, is_rotation_postponed) = (behind.is_empty(), Tokens::of(&status) != wanted.tokens);
+                    placed = Some(status);
+                }
+                Ok(Placement::Refused(_) | Placement::Unsettled(_)) => again = Some(PATIENCE),
+                Err(error) => return Some(Outcome::stopped(error, tenant, names)),
+            }
+        }
+        _ => {}
+    }
+    if fetched.consent.is_err() {
+        // It gets no figures and no new Secret.
+        placed = None;
+        rejection.message.push_str(match is_in_force {
+            true => "; the tenant is suspended, and its data is kept",
+            false => "; its data is kept, and not every member has confirmed its suspension",
+        });
+    }
+    let mut outcome = Outcome::new(Acceptance::Rejected(rejection), placed, tenant, names);
+    (outcome.report.again, outcome.is_rotation_postponed) = (again, is_rotation_postponed);
+    Some(outcome)
+}
+
+/// The limits that were accepted last stay in force. Access and credentials have no ceiling and follow the spec, so that a leak can always
+/// be stopped. Without consent nothing follows the spec.
+fn kept(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Consent, now: Timestamp) -> Wanted {
+    let (access, tokens) = match consent {
+        Ok(()) => (resolve::access(&tenant.spec), rotation::wanted(tenant, Some(own), now)),
+        Err(_) => (Access::Suspended, Tokens::of(own)),
+    };
+    let mut limits = own.config.limits.clone();
+    limits.access = access;
+    let validated = with_limits(tenant, cluster, limits);
+    Wanted { validated, tokens }
+}
+
 /// Has the log hold what is wanted, and waits a moment until every member enforces it.
 async fn settle(
     shared: &Shared,
     tenant: &Tenant,
     names: &Names,
     cluster: &KvCluster,
-    validated: &Validated,
+    wanted: &Wanted,
     members: &Members,
     stored: Option<&TenantStatus>,
 ) -> Result<Placement, Error> {
-    let name = names.tenant.as_str();
+    let (name, validated) = (names.tenant.as_str(), &wanted.validated);
     if let Some(stored) = stored
         && stored.config.uid != validated.uid
         && stored.state == TenantState::Active
@@ -119,13 +186,13 @@ async fn settle(
     let (status, in_force) = match own {
         // What was in force everywhere stays so: members go down, but their logs do not go back. Status is believed for its own Tenant
         // alone.
-        Some(own) if is_as_wanted(own, validated) => {
+        Some(own) if is_as_wanted(own, validated, wanted.tokens) => {
             let applied = tenant.status.as_ref().and_then(|status| status.applied_revision);
             (own.clone(), applied == Some(own.revision))
         }
         _ => {
-            let config = config(shared, cluster, validated, own).await?;
-            match put(members, name, &config).await {
+            let config = config(shared, tenant, cluster, wanted, own).await?;
+            match put_or_postpone(members, name, config, validated, own).await {
                 Ok(status) => {
                     over_quota = own.is_some_and(|old| falls_below_use(old, &status));
                     tracing::info!(tenant = validated.owner, name, revision = status.revision, "placed");
@@ -134,7 +201,8 @@ async fn settle(
                 Err(Error::Member { source, .. }) if source.code() == Some(Code::TenantNameTaken) => {
                     return Ok(Placement::Refused(Rejection {
                         reason: Reason::TENANT_NAME_TAKEN,
-                        message: source.to_string(),
+                        // The member's own words name the other Tenant, which may be of another namespace.
+                        message: format!("another Tenant has just taken the tenant name {name}: choose another tenantName in a new Tenant"),
                     }));
                 }
                 // Of this Tenant alone: the others must not wait for the level of the cluster.
@@ -161,24 +229,43 @@ async fn settle(
     })
 }
 
-/// Whether the log has what is wanted. The KvCluster's generation does not count: most of its edits concern no Tenant, and the one that is
-/// stored goes on refusing what an operator with an older one in its cache would put.
-fn is_as_wanted(stored: &TenantStatus, validated: &Validated) -> bool {
+/// Whether the log has what is wanted. The generations of both objects do not count: many edits concern no member, and those that are
+/// stored go on refusing what an operator with older ones in its cache would put.
+fn is_as_wanted(stored: &TenantStatus, validated: &Validated, tokens: Tokens) -> bool {
     let TenantConfig {
         uid,
         owner,
-        generation,
+        generation: _,
         cluster_generation: _,
-        credential_generation,
+        credential_generation: _,
+        previous_credential_issued_at: _,
         limits,
     } = &stored.config;
-    let same = *uid == validated.uid && *owner == validated.owner && *generation == validated.generation && *limits == validated.limits;
-    stored.state == TenantState::Active && same && *credential_generation > 0
+    let same = *uid == validated.uid && *owner == validated.owner && *limits == validated.limits;
+    stored.state == TenantState::Active && same && Tokens::of(stored) == tokens
 }
 
 /// The configuration to be stored. A KvCluster that was deleted and made again counts its generations from the beginning, while its volumes
 /// remember the old ones: then what is stored counts, once an uncached read has shown that it is not what is cached here that is old.
-async fn config(shared: &Shared, cluster: &KvCluster, validated: &Validated, own: Option<&TenantStatus>) -> Result<TenantConfig, Error> {
+/// The same holds for a Tenant after a restore of etcd.
+async fn config(
+    shared: &Shared,
+    tenant: &Tenant,
+    cluster: &KvCluster,
+    wanted: &Wanted,
+    own: Option<&TenantStatus>,
+) -> Result<TenantConfig, Error> {
+    let Wanted { validated, tokens } = wanted;
+    let stored_generation = own.map_or(0, |own| own.config.generation);
+    if stored_generation > validated.generation {
+        let live = finalizer::read(&shared.context.client, tenant).await?;
+        if live.is_none_or(|live| live.metadata.generation != tenant.metadata.generation) {
+            return Err(Error::Waits(format!(
+                "the Tenant {} has changed since it was read",
+                tenant.name_any()
+            )));
+        }
+    }
     let stored_cluster_generation = own.map_or(0, |own| own.config.cluster_generation);
     if stored_cluster_generation > validated.cluster_generation {
         let name = cluster.name_any();
@@ -194,9 +281,10 @@ async fn config(shared: &Shared, cluster: &KvCluster, validated: &Validated, own
     Ok(TenantConfig {
         uid: validated.uid.clone(),
         owner: validated.owner.clone(),
-        generation: validated.generation,
+        generation: validated.generation.max(stored_generation),
         cluster_generation: validated.cluster_generation.max(stored_cluster_generation),
-        credential_generation: own.map_or(1, |own| own.config.credential_generation.max(1)),
+        credential_generation: tokens.generation,
+        previous_credential_issued_at: tokens.previous,
         limits: validated.limits.clone(),
     })
 }
@@ -226,6 +314,28 @@ pub async fn release(members: &Members, stored: &TenantStatus) -> Result<(), Err
         .await?;
     tracing::info!(tenant = stored.config.owner, name, "released: its Tenant is gone, its data stays");
     Ok(())
+}
+
+/// Members of an older program or feature level accept one token only. A rotation would lock programs out, so it waits; the limits do not.
+async fn put_or_postpone(
+    members: &Members,
+    name: &str,
+    mut config: TenantConfig,
+    validated: &Validated,
+    own: Option<&TenantStatus>,
+) -> Result<TenantStatus, Error> {
+    let answer = put(members, name, &config).await;
+    let is_unknown =
+        matches!(&answer, Err(Error::Member { source, .. }) if matches!(source.code(), Some(Code::NotYetSupported | Code::InvalidBody)));
+    let Some(own) = own.filter(|_| is_unknown && config.previous_credential_issued_at.is_some()) else {
+        return answer;
+    };
+    let tokens = Tokens::of(own);
+    if is_as_wanted(own, validated, tokens) {
+        return Ok(own.clone());
+    }
+    (config.credential_generation, config.previous_credential_issued_at) = (tokens.generation, tokens.previous);
+    put(members, name, &config).await
 }
 
 async fn put(members: &Members, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
@@ -268,7 +378,31 @@ mod tests {
     use kvfleet_api::tenant::TenantLimits;
 
     use super::*;
-    use crate::tenant::fixtures::placed;
+    use crate::tenant::fixtures::{placed, tenant};
+
+    #[test]
+    fn a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent() {
+        let cluster: KvCluster = serde_yaml::from_str("{metadata: {name: prod}, spec: {storage: {size: 1Gi}}}").unwrap();
+        let tenant = tenant(
+            "name: acme, uid: u1",
+            "quota: {keys: 7}, access: ReadOnly, credentials: {minGeneration: 5}",
+        );
+        let refused = Err(Rejection {
+            reason: Reason::NAMESPACE_NOT_ALLOWED,
+            message: String::new(),
+        });
+        for (consent, access, generation) in [(Ok(()), Access::ReadOnly, 5), (refused, Access::Suspended, 1)] {
+            let Wanted { validated, tokens } = kept(&tenant, &cluster, &placed(), &consent, Timestamp::UNIX_EPOCH);
+            assert_eq!(
+                validated.limits,
+                TenantLimits {
+                    access,
+                    ..placed().config.limits
+                }
+            );
+            assert_eq!(tokens.generation, generation);
+        }
+    }
 
     #[test]
     fn only_what_concerns_the_tenant_is_put_again() {
@@ -284,21 +418,24 @@ mod tests {
             change(&mut status);
             status
         };
+        let tokens = Tokens::of(&placed());
+        assert!(is_as_wanted(&stored(&|status| status.config.generation = 2), &validated, tokens));
         // The KvCluster was edited four times since, in what concerns no Tenant; or was made again and counts from one.
         for cluster_generation in [5, 9, 50] {
             assert!(is_as_wanted(
                 &stored(&|status| status.config.cluster_generation = cluster_generation),
-                &validated
+                &validated,
+                tokens
             ));
         }
         for different in [
             &(|status: &mut TenantStatus| status.config.limits.quota_keys = 1) as &dyn Fn(&mut TenantStatus),
-            &|status| status.config.generation = 2,
+            &|status| status.config.previous_credential_issued_at = Some(1),
             &|status| status.config.uid = "u0".to_owned(),
             &|status| status.config.credential_generation = 0,
             &|status| status.state = TenantState::Released,
         ] {
-            assert!(!is_as_wanted(&stored(different), &validated));
+            assert!(!is_as_wanted(&stored(different), &validated, tokens));
         }
     }
 }

@@ -63,11 +63,7 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Rej
             .resolve(bounds::METADATA_SIZE_DEFAULT)?,
         ttl_default_ms,
         ttl_max_ms,
-        access: match spec.access {
-            tenant::Access::ReadWrite => Access::ReadWrite,
-            tenant::Access::ReadOnly => Access::ReadOnly,
-            tenant::Access::Suspended => Access::Suspended,
-        },
+        access: access(spec),
         max_list_length: count("limits.maxListLength", |policy| policy.limits.max_list_length)?.resolve(bounds::LIST_LENGTH_DEFAULT)?,
         max_feeds: count("limits.maxFeeds", |policy| policy.limits.max_feeds)?.resolve(bounds::FEEDS_DEFAULT)?,
         max_batch_size: size("limits.maxBatchSize", |policy| &policy.limits.max_batch_size)?.resolve(bounds::BATCH_BYTES)?,
@@ -82,6 +78,15 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Rej
             tenant::Eviction::LeastRecentlyUsed => Eviction::LeastRecentlyUsed,
         },
     })
+}
+
+/// It has neither default nor ceiling.
+pub fn access(spec: &TenantSpec) -> Access {
+    match spec.access {
+        tenant::Access::ReadWrite => Access::ReadWrite,
+        tenant::Access::ReadOnly => Access::ReadOnly,
+        tenant::Access::Suspended => Access::Suspended,
+    }
 }
 
 /// The default and the longest life. None means without an end, which is above every ceiling.

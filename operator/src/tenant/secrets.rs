@@ -3,16 +3,13 @@
 //! In: namespaces as they come to hold a Tenant, because the operator may see Secrets nowhere else. Out: the Tenants to be looked at.
 //! Metadata only: no credential is kept in memory. Absent: other Secrets: the watch asks for our labels.
 
-use std::collections::HashSet;
-
 use futures::{StreamExt, channel::mpsc::UnboundedReceiver};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{
     Api, Resource, ResourceExt,
     core::PartialObjectMeta,
     runtime::{
         WatchStreamExt,
-        reflector::ObjectRef,
         watcher::{self, Event, watcher},
     },
 };
@@ -22,7 +19,7 @@ use kvfleet_crds::{
 };
 
 use super::shared::Shared;
-use crate::runtime::context::Context;
+use crate::{error::chain, runtime::key::key};
 
 /// Watches for as long as it is polled.
 pub async fn run(shared: &Shared, namespaces: UnboundedReceiver<String>) {
@@ -32,47 +29,57 @@ pub async fn run(shared: &Shared, namespaces: UnboundedReceiver<String>) {
 async fn watch(shared: &Shared, namespace: String) {
     let api: Api<PartialObjectMeta<Secret>> = Api::namespaced(shared.context.client.clone(), &namespace);
     let ours = watcher::Config::default().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_CLUSTER}"));
-    let mut found = HashSet::new();
     let mut events = std::pin::pin!(watcher(api, ours).default_backoff());
     while let Some(event) = events.next().await {
         match event {
-            Ok(Event::Init) => found.clear(),
-            Ok(Event::InitApply(secret)) => {
-                found.insert(secret.name_any());
-                trigger_owner(&shared.context, &secret);
+            Ok(Event::Init | Event::InitApply(_)) => {}
+            // Any may have changed or gone while it was not watched.
+            Ok(Event::InitDone) => {
+                for tenant in shared.context.caches.tenants_in(&namespace) {
+                    shared.doubt_secret(&key(&*tenant));
+                }
             }
-            // One that went while no one watched is not in the list.
-            Ok(Event::InitDone) => missing(&shared.context, &namespace, &found),
-            Ok(Event::Apply(secret) | Event::Delete(secret)) => trigger_owner(&shared.context, &secret),
+            Ok(Event::Apply(secret) | Event::Delete(secret)) => changed(shared, &namespace, &secret),
             // The right was given back with the last Tenant.
-            Err(_) if !shared.bindings.is_bound(&namespace) => {
+            Err(_) if !shared.bindings.is_bound(&namespace) && !shared.context.caches.has_tenants_in(&namespace) => {
                 shared.bindings.forget_watch(&namespace);
                 return;
             }
             // Among others while a new RoleBinding has not reached the authorizer.
-            Err(error) => tracing::debug!(namespace, error = %crate::error::chain(&error), "the watch of Secrets is begun again"),
+            Err(error) => {
+                tracing::debug!(namespace, error = %chain(&error), "the watch of Secrets is begun again");
+                if is_forbidden(&error) {
+                    shared.bindings.restore(&namespace).await;
+                }
+            }
         }
     }
 }
 
-fn trigger_owner(context: &Context, secret: &PartialObjectMeta<Secret>) {
-    let kind = Tenant::kind(&());
-    let owner = secret
-        .owner_references()
-        .iter()
-        .find(|owner| owner.controller == Some(true) && owner.kind == kind);
-    if let (Some(owner), Some(namespace)) = (owner, secret.namespace()) {
-        context.triggers.tenant(ObjectRef::new(&owner.name).within(&namespace));
+fn is_forbidden(error: &watcher::Error) -> bool {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status)) => status.code == 403,
+        WatchError(status) => status.code == 403,
+        _ => false,
     }
 }
 
-fn missing(context: &Context, namespace: &str, found: &HashSet<String>) {
-    let tenants = context.caches.tenant_scopes();
-    let lost = tenants.iter().flat_map(|tenants| tenants.store.state()).filter(|tenant| {
-        let secret = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_ref());
-        tenant.namespace().as_deref() == Some(namespace) && secret.is_some_and(|secret| !found.contains(secret))
-    });
-    for tenant in lost {
-        context.triggers.tenant(ObjectRef::from_obj(&*tenant));
+fn changed(shared: &Shared, namespace: &str, secret: &PartialObjectMeta<Secret>) {
+    let is_owner = |owner: &&OwnerReference| owner.controller == Some(true) && owner.kind == Tenant::kind(&());
+    if let Some(owner) = secret.owner_references().iter().find(is_owner) {
+        return shared.doubt_secret(&(namespace.to_owned(), owner.name.clone()));
+    }
+    // The edit took its owner away.
+    for tenant in shared.context.caches.tenants_in(namespace) {
+        if tenant
+            .status
+            .as_ref()
+            .is_some_and(|status| status.credentials_secret == secret.metadata.name)
+        {
+            shared.doubt_secret(&key(&*tenant));
+        }
     }
 }

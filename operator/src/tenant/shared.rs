@@ -1,16 +1,22 @@
 //! What the reconciliations of all Tenants share. Everything here can be lost: it is found out again.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use futures::channel::mpsc::UnboundedReceiver;
 
 use super::{
     binding::Bindings,
+    consent::Consents,
+    figures::Figures,
     signers::Signers,
     standing::{Awaited, Standings},
     turns::Turns,
 };
-use crate::runtime::{context::Context, key::Key};
+use crate::runtime::{
+    context::Context,
+    key::{Key, reference},
+    locked::Locked,
+};
 
 pub struct Shared {
     pub context: Arc<Context>,
@@ -23,6 +29,10 @@ pub struct Shared {
     /// Where the operator may work with Secrets.
     pub bindings: Bindings,
     pub signers: Signers,
+    pub consents: Consents,
+    pub figures: Figures,
+    /// Tenants whose Secret may have changed since their last look. No other Secret is read.
+    pub doubted: Locked<HashSet<Key>>,
 }
 
 impl Shared {
@@ -34,16 +44,28 @@ impl Shared {
             standings: Standings::default(),
             awaited: Awaited::new(context.triggers.clone()),
             signers: Signers::new(context.client.clone()),
+            consents: Consents::new(context.clone()),
+            figures: Figures::default(),
+            doubted: Locked::default(),
             bindings,
             context,
         };
         (shared, namespaces)
     }
 
+    /// Has a Tenant looked at, and its Secret read.
+    pub fn doubt_secret(&self, tenant: &Key) {
+        if self.context.caches.tenant(tenant).is_some() {
+            self.doubted.lock().insert(tenant.clone());
+            self.context.triggers.tenant(reference(tenant));
+        }
+    }
+
     /// Forgets a cluster that is gone or is another.
     pub fn forget(&self, cluster: &Key) {
         self.awaited.retain(cluster, |_, _| false);
         self.standings.forget(cluster);
+        self.figures.forget(cluster);
         self.turns.forget(cluster);
     }
 }

@@ -23,6 +23,8 @@ use crate::{
 
 /// How long a signing key is taken from memory before its Secret is looked at again.
 const RECHECK: Duration = Duration::from_secs(10);
+/// The same while no token is signed.
+const RECHECK_IDLE: Duration = Duration::from_secs(300);
 
 /// By cluster: the KvCluster's uid, when the Secret was read, and what it holds.
 type Known = HashMap<Key, (Option<String>, Instant, Arc<Signer>)>;
@@ -42,6 +44,16 @@ impl Signers {
 
     pub fn forget(&self, cluster: &Key) {
         self.known.lock().remove(cluster);
+    }
+
+    /// Tells one key from another, by what was read last. A key that has not been read for some minutes is read first.
+    pub async fn fingerprint(&self, cluster: &KvCluster) -> Option<String> {
+        let known = self.known.lock().get(&key(cluster)).cloned();
+        let signer = match known {
+            Some((_, checked, signer)) if checked.elapsed() < RECHECK_IDLE => signer,
+            _ => self.of(cluster).await.ok()?,
+        };
+        Some(crate::hash::short(&serde_json::to_vec(&signer.published()).ok()?))
     }
 
     /// The key that signs a cluster's tokens.

@@ -20,12 +20,13 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
     quantity::Quantity,
-    tenant::{ResolvedClusterRef, TenantUsage},
+    tenant::{Eviction, ResolvedClusterRef, ResolvedQuota, TenantUsage},
 };
 use serde_json::json;
 
 use super::{
     names::Names,
+    notes::{Notes, version},
     outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
     rejection::Rejection,
 };
@@ -34,18 +35,9 @@ use crate::{
     runtime::{context::Context, memory::Memory},
 };
 
-/// The least time between two writes of a Tenant's usage.
-const USAGE_PERIOD: Duration = Duration::from_secs(30);
 /// After this many failures in a row, some 300 ms, status tells of what the next try may yet mend: a RoleBinding that has not reached the
 /// authorizer, an object that has changed since it was read.
 const TRIES_BEFORE_NEWS: u32 = 2;
-
-/// What is remembered of a Tenant between looks.
-#[derive(Debug, Default)]
-pub struct Notes {
-    /// When its usage was written last.
-    usage_written: Option<Instant>,
-}
 
 /// Writes what was found, if it is new, and tells those who ask.
 ///
@@ -59,43 +51,59 @@ pub async fn report(
     memory: &mut Memory<Notes>,
 ) -> Result<Report, Error> {
     let Outcome {
-        report,
+        mut report,
         over_quota,
+        is_rotation_postponed: _,
         trouble,
     } = outcome;
+    if over_quota {
+        let note = match tenant.spec.eviction {
+            Eviction::Reject => "the quota is below what is in use: nothing is deleted, but no write that grows the tenant is let in",
+            Eviction::LeastRecentlyUsed => "the quota is below what is in use: the least recently used records are evicted",
+        };
+        context
+            .event(tenant, EventType::Warning, "QuotaBelowUse", "Reconcile", note.to_owned())
+            .await;
+    }
     // What is over with the next try, a moment later, is no news.
     let is_passing = |error: &Error| error.kind() != Kind::Refused && memory.failures < TRIES_BEFORE_NEWS;
     if !trouble.as_ref().is_some_and(is_passing) {
-        write(context, tenant, names, &report, &mut memory.notes).await?;
+        write(context, tenant, names, &mut report, &mut memory.notes).await?;
     }
     if let Some(error) = trouble {
         return Err(error);
     }
-    if over_quota {
-        let note = "the quota is below what is in use: nothing is deleted, but no write that grows the tenant is let in".to_owned();
-        context.event(tenant, EventType::Warning, "QuotaBelowUse", "Reconcile", note).await;
-    }
     Ok(report)
 }
 
-async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &Report, notes: &mut Notes) -> Result<(), Error> {
+async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &mut Report, notes: &mut Notes) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
     let mut new = status(tenant, names, report, &Time(Timestamp::now()));
-    let due = old.usage.is_none() || notes.usage_written.is_none_or(|written| written.elapsed() >= USAGE_PERIOD);
-    if !due {
-        new.usage.clone_from(&old.usage);
-    }
+    report.again = [report.again, hold_usage(&old, &mut new, notes, Instant::now())]
+        .into_iter()
+        .flatten()
+        .min();
     if new == old {
         return Ok(());
     }
-    store(context, tenant, &new).await?;
-    if due && new.usage != old.usage {
+    let stored = store(context, tenant, &new).await?;
+    notes.status_written = version(&stored).map(|version| (version, Instant::now()));
+    if new.usage != old.usage {
         notes.usage_written = Some(Instant::now());
     }
     if let Some((type_, reason, note)) = event(&old, &new) {
         context.event(tenant, type_, &reason, "Reconcile", note).await;
     }
     Ok(())
+}
+
+/// Keeps the old usage while its last write is recent, and says for how long. A percentage is never kept beside another quota.
+fn hold_usage(old: &TenantStatus, new: &mut TenantStatus, notes: &Notes, now: Instant) -> Option<Duration> {
+    let rest = notes
+        .usage_rests(now)
+        .filter(|_| new.usage != old.usage && new.quota == old.quota)?;
+    new.usage.clone_from(&old.usage);
+    Some(rest)
 }
 
 /// Says that a Tenant is being deleted and what it waits for.
@@ -112,10 +120,10 @@ pub async fn write_deleting(context: &Context, tenant: &Tenant, why: &str) -> Re
     let mut new = old.clone();
     new.observed_generation = tenant.metadata.generation;
     new.conditions = transition(&old.conditions, observations, tenant.metadata.generation, &Time(Timestamp::now()));
-    store(context, tenant, &new).await
+    store(context, tenant, &new).await.map(drop)
 }
 
-async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Result<(), Error> {
+async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Result<Tenant, Error> {
     let name = tenant.name_any();
     let api: Api<Tenant> = Api::namespaced(context.client.clone(), &tenant.namespace().unwrap_or_default());
     let change = json!({
@@ -126,8 +134,7 @@ async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Res
     });
     api.patch_status(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(&change))
         .await
-        .map_err(Error::kubernetes(format!("write the status of Tenant {name}")))?;
-    Ok(())
+        .map_err(Error::kubernetes(format!("write the status of Tenant {name}")))
 }
 
 fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> TenantStatus {
@@ -138,7 +145,7 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
     let placed = report.placed.as_deref();
     let has_cluster = !matches!(
         &report.acceptance,
-        Acceptance::Rejected(Rejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND
+        Acceptance::Rejected(Rejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
     );
     TenantStatus {
         observed_generation: tenant.metadata.generation,
@@ -146,7 +153,7 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
         tenant_name: Some(names.tenant.clone()),
         cluster_ref: Some(ResolvedClusterRef {
             name: names.cluster.1.clone(),
-            namespace: names.namespace.clone(),
+            namespace: names.cluster.0.clone(),
         }),
         shard: placed.map(|_| 0).or(old.shard),
         endpoint: has_cluster.then(|| names.endpoint.clone()),
@@ -154,9 +161,11 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
             (Progress::InForce, Some(placed)) => Some(placed.revision),
             _ => None,
         },
-        usage: placed.map(usage).or(old.usage),
+        quota: placed.map(quota).or(old.quota).filter(|_| has_cluster),
+        usage: placed.map(usage).or(old.usage).filter(|_| has_cluster),
+        credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
-            CredentialsState::Written => Some(names.secret.clone()),
+            CredentialsState::Written | CredentialsState::Overdue => Some(names.secret.clone()),
             // Still the one that was written last: if the spec names another, this one is to be removed.
             CredentialsState::Pending(_) | CredentialsState::NotOwned(_) | CredentialsState::Refused(_) => old.credentials_secret,
         },
@@ -190,6 +199,13 @@ fn credentials_ready(report: &Report) -> Observation {
             ConditionStatus::True,
             Reason::CREDENTIALS_WRITTEN,
             "the Secret holds the tenant's name, endpoint and token".to_owned(),
+        ),
+        CredentialsState::Overdue => (
+            ConditionStatus::False,
+            Reason::ROTATION_POSTPONED,
+            "credentials.rotateEvery is due, but the members cannot accept two tokens yet, so the current one stays valid: upgrade the \
+             KvCluster's image and clear its maintenance.holdLevel, or remove credentials.rotateEvery"
+                .to_owned(),
         ),
         CredentialsState::Pending(why) => (ConditionStatus::False, Reason::CREDENTIALS_PENDING, why.clone()),
         CredentialsState::NotOwned(why) => (ConditionStatus::False, Reason::SECRET_NOT_OWNED, why.clone()),
@@ -237,6 +253,13 @@ fn paused() -> String {
 
 fn not_applied(why: &str) -> String {
     format!("not everything of this Tenant is applied, and it is tried again: {why}")
+}
+
+fn quota(placed: &placed::TenantStatus) -> ResolvedQuota {
+    ResolvedQuota {
+        storage: Quantity::from(placed.config.limits.quota_storage),
+        keys: placed.config.limits.quota_keys,
+    }
 }
 
 /// In steps of 1% of the quota, rounded down. Without a quota to speak of, a step is one.

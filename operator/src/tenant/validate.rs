@@ -75,14 +75,19 @@ pub fn validate(
             message,
         });
     }
+    Ok(with_limits(tenant, cluster, limits))
+}
+
+/// What is placed for a Tenant that gets these limits.
+pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -> Validated {
     let generation = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
-    Ok(Validated {
-        owner: names.owner.clone(),
+    Validated {
+        owner: owner(tenant),
         uid: tenant.uid().unwrap_or_default(),
         generation: generation(tenant.metadata.generation),
         cluster_generation: generation(cluster.metadata.generation),
         limits,
-    })
+    }
 }
 
 /// Who has the name or goes first, if it is another.
@@ -90,15 +95,24 @@ fn taken(tenant: &Tenant, name: &str, cluster: &KvCluster, rivals: &[Arc<Tenant>
     match recorded {
         Recorded::Unknown | Recorded::Own => None,
         Recorded::Of(other) => Some(format!(
-            "the cluster holds the tenant name {name}, and its data, for the Tenant {other}: choose another tenantName in a new Tenant, or delete that one with deletionPolicy: Delete"
+            "the cluster holds the tenant name {name}, and its data, for {}: choose another tenantName in a new Tenant, or delete that one with deletionPolicy: Delete",
+            describe(other, tenant)
         )),
         Recorded::Free => {
             let first = rivals.iter().find(|rival| goes_first(rival, tenant, cluster))?;
             Some(format!(
-                "the Tenant {} wants the tenant name {name} too, and is older: choose another tenantName in a new Tenant",
-                owner(first)
+                "{} wants the tenant name {name} too, and is older: choose another tenantName in a new Tenant",
+                describe(&owner(first), tenant)
             ))
         }
+    }
+}
+
+/// Who else uses the cluster is not told across namespaces.
+fn describe(owner: &str, reader: &Tenant) -> String {
+    match owner.split('/').next() == reader.metadata.namespace.as_deref() {
+        true => format!("the Tenant {owner}"),
+        false => "a Tenant of another namespace".to_owned(),
     }
 }
 
@@ -187,6 +201,13 @@ mod tests {
                 assert!(verdict(&mine, Some(&cluster), &rivals, recorded).is_ok(), "{recorded:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_tenant_of_another_namespace_is_not_named() {
+        let told = verdict(&tenant("x", "u1", LATE, ""), Some(&cluster("", "")), &[], Recorded::Of("merger/x")).unwrap_err();
+        assert_eq!(told.reason, Reason::TENANT_NAME_TAKEN);
+        assert!(!told.message.contains("merger"), "{}", told.message);
     }
 
     /// x was deleted and its data kept; y wants its name and waits; x is made again, and is the younger of the two.

@@ -17,6 +17,7 @@ pub(crate) fn put_tenant(name: &str, generation: u64) -> Command {
             generation,
             cluster_generation: 1,
             credential_generation: 1,
+            previous_credential_issued_at: None,
             limits: TenantLimits {
                 max_value_size: 8 << 20,
                 ..TenantLimits::default()

@@ -15,6 +15,7 @@ message!(TenantConfig {
     4 = cluster_generation,
     5 = credential_generation,
     6 = limits,
+    7 = previous_credential_issued_at,
 });
 
 message!(TenantLimits {

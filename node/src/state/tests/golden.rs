@@ -22,6 +22,7 @@ fn full_config() -> TenantConfig {
         generation: 3,
         cluster_generation: 4,
         credential_generation: 5,
+        previous_credential_issued_at: None,
         limits: TenantLimits {
             quota_storage: 1 << 30,
             quota_keys: 1_000_000,

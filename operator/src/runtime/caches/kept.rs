@@ -181,7 +181,6 @@ mod tests {
     use kvfleet_crds::Tenant;
 
     use super::*;
-    use crate::runtime::caches::stores::cluster_of;
 
     fn tenant(name: &str, cluster: &str) -> Tenant {
         let text = format!(
@@ -196,7 +195,7 @@ mod tests {
         let kept = Kept {
             store,
             listed: Arc::default(),
-            cluster_of: |tenant| Some(cluster_of(tenant)),
+            cluster_of: |tenant: &Tenant| Some((key(tenant).0, tenant.spec.cluster_ref.name.clone())),
             by_cluster: Arc::default(),
         };
         let prod = ("apps".to_owned(), "prod".to_owned());

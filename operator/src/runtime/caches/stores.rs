@@ -28,9 +28,11 @@ use super::{
     kept::{Fate, Kept, Watch, keep},
     nodes::Cordoned,
     scope::Scope,
+    tenants::{self, TenantIndex, cluster_of},
 };
 use crate::runtime::{
     key::{Key, key, reference},
+    locked::Locked,
     triggers::{Change, Triggers},
 };
 
@@ -40,6 +42,7 @@ pub struct Stores {
     pub scope: Scope,
     pub clusters: Kept<KvCluster>,
     pub tenants: Kept<Tenant>,
+    pub tenant_index: Arc<Locked<TenantIndex>>,
     pub pods: Kept<Pod>,
     pub service_accounts: Kept<PartialObjectMeta<ServiceAccount>>,
     /// The members' files.
@@ -56,9 +59,11 @@ impl Stores {
     /// Empty until the watches are polled.
     pub fn open(client: &Client, scope: Scope, triggers: &Arc<Triggers>) -> (Self, Vec<Watch>) {
         let mut watches = Vec::new();
+        let tenant_index = Arc::default();
         let stores = Stores {
             clusters: clusters(scope.api(client), triggers.clone(), &mut watches),
-            tenants: tenants(scope.api(client), triggers.clone(), &mut watches),
+            tenants: tenants(scope.api(client), Arc::clone(&tenant_index), triggers.clone(), &mut watches),
+            tenant_index,
             pods: made(scope.api(client), trim, triggers, &mut watches),
             service_accounts: metadata(scope.api(client), triggers, &mut watches),
             config_maps: metadata(scope.api(client), triggers, &mut watches),
@@ -90,23 +95,21 @@ fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watc
     )
 }
 
-fn tenants(api: Api<Tenant>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
+fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
     keep(
         api,
         watcher::Config::default(),
-        without_managers,
-        |tenant| Some(cluster_of(tenant)),
+        tenants::trim,
+        |_| None,
         watches,
-        move |tenant, fate| match fate {
-            Fate::There => triggers.tenant(ObjectRef::from_obj(tenant)),
-            Fate::Gone => triggers.change(Change::TenantGone(cluster_of(tenant))),
+        move |tenant, fate| {
+            index.lock().note(tenant, fate);
+            match fate {
+                Fate::There => triggers.tenant(ObjectRef::from_obj(tenant)),
+                Fate::Gone => triggers.change(Change::TenantGone(cluster_of(tenant))),
+            }
         },
     )
-}
-
-/// The KvCluster that a Tenant names: of its own namespace.
-pub fn cluster_of(tenant: &Tenant) -> Key {
-    (key(tenant).0, tenant.spec.cluster_ref.name.clone())
 }
 
 fn metadata<K>(api: Api<PartialObjectMeta<K>>, triggers: &Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<PartialObjectMeta<K>>

@@ -32,6 +32,8 @@ fn good() -> Report {
         placed: Some(placed(127, 4)),
         progress: Progress::InForce,
         credentials: CredentialsState::Written,
+        token: None,
+        again: None,
     }
 }
 
@@ -129,6 +131,38 @@ fn a_cluster_that_fails_in_many_ways_is_one_status() {
     let first = told(&tenant(None), &unreachable("refused"), &at("2026-01-01T00:00:00Z"));
     let second = told(&tenant(Some(first.clone())), &unreachable("timed out"), &at("2026-01-02T00:00:00Z"));
     assert_eq!(first, second);
+}
+
+#[test]
+fn usage_that_moves_every_second_is_written_every_thirty() {
+    let (begun, mut notes, mut status, mut writes) = (Instant::now(), Notes::default(), TenantStatus::default(), Vec::new());
+    for second in 0..90 {
+        let now = begun + Duration::from_secs(second);
+        let report = Report {
+            placed: Some(placed(second * 10, 1)),
+            ..good()
+        };
+        let mut new = told(&tenant(Some(status.clone())), &report, &at("2026-01-01T00:00:00Z"));
+        let again = hold_usage(&status, &mut new, &notes, now);
+        assert_eq!(again.is_some(), new == status, "what is held back is written later");
+        if new != status {
+            (status, notes.usage_written) = (new, Some(now));
+            writes.push(second);
+        }
+    }
+    assert_eq!(writes, [0, 31, 62]);
+}
+
+#[test]
+fn a_tenant_without_consent_is_told_nothing_of_the_cluster() {
+    let now = at("2026-01-01T00:00:00Z");
+    let ready = tenant(Some(told(&tenant(None), &good(), &now)));
+    let outcome = Outcome::new(rejected(Reason::NAMESPACE_NOT_ALLOWED), None, &ready, &Names::of(&ready));
+    let status = told(&ready, &outcome.report, &now);
+    assert_eq!(
+        (status.endpoint, status.applied_revision, status.quota, status.usage),
+        (None, None, None, None)
+    );
 }
 
 #[test]

@@ -31,6 +31,7 @@ pub(super) async fn make_tenant(group: &Group, view: &View, world: &World) {
         generation: 1,
         cluster_generation: 1,
         credential_generation: 1,
+        previous_credential_issued_at: None,
         limits: TenantLimits::default(),
     };
     let put = Command::PutTenant {

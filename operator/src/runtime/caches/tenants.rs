@@ -1,0 +1,121 @@
+//! Which Tenants of a scope name a cluster, want a tenant name, or are in a namespace.
+//!
+//! In: each Tenant that comes or goes. Out: their keys, without a scan. Absent: the objects, which the store has.
+
+use std::collections::{BTreeSet, HashMap};
+
+use kube::ResourceExt;
+use kvfleet_crds::Tenant;
+
+use super::kept::Fate;
+use crate::runtime::key::{Key, key};
+
+#[derive(Default)]
+pub struct TenantIndex {
+    /// The tenant name that each wants, and its key.
+    by_cluster: HashMap<Key, BTreeSet<(String, Key)>>,
+    by_namespace: HashMap<String, BTreeSet<String>>,
+}
+
+/// The KvCluster that a Tenant names.
+pub fn cluster_of(tenant: &Tenant) -> Key {
+    let named = &tenant.spec.cluster_ref;
+    let namespace = named.namespace.clone().or_else(|| tenant.namespace());
+    (namespace.unwrap_or_default(), named.name.clone())
+}
+
+/// The tenant's name in URLs and in the log.
+pub fn tenant_name(tenant: &Tenant) -> String {
+    tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
+}
+
+/// Drops what is never read: the annotation of `kubectl apply` alone is as large as the spec.
+pub fn trim(tenant: &mut Tenant) {
+    let metadata = &mut tenant.metadata;
+    (metadata.managed_fields, metadata.owner_references) = (None, None);
+    (metadata.annotations, metadata.labels) = (None, None);
+    if let Some(status) = &mut tenant.status {
+        status.conditions.shrink_to_fit();
+    }
+}
+
+impl TenantIndex {
+    pub fn note(&mut self, tenant: &Tenant, fate: Fate) {
+        let (namespace, name) = key(tenant);
+        note(&mut self.by_cluster, cluster_of(tenant), (tenant_name(tenant), key(tenant)), fate);
+        note(&mut self.by_namespace, namespace, name, fate);
+    }
+
+    /// Those of a cluster: all, or those that want one tenant name.
+    pub fn of_cluster<T: AsRef<Tenant>>(&mut self, cluster: &Key, name: Option<&str>, get: impl Fn(&Key) -> Option<T>) -> Vec<T> {
+        let Some(entries) = self.by_cluster.get(cluster) else {
+            return Vec::new();
+        };
+        let first = (name.unwrap_or_default().to_owned(), Key::default());
+        let (mut found, mut replaced) = (Vec::new(), Vec::new());
+        for entry in entries
+            .range(first..)
+            .take_while(|(other, _)| name.is_none_or(|name| name == other))
+        {
+            match get(&entry.1).filter(|tenant| cluster_of(tenant.as_ref()) == *cluster && tenant_name(tenant.as_ref()) == entry.0) {
+                Some(tenant) => found.push(tenant),
+                // Deleted and made again while the watch was broken: no event said that the first one went.
+                None => replaced.push(entry.clone()),
+            }
+        }
+        for entry in replaced {
+            note(&mut self.by_cluster, cluster.clone(), entry, Fate::Gone);
+        }
+        found
+    }
+
+    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = Key> {
+        let names = self.by_namespace.get(namespace).into_iter().flatten();
+        names.map(move |name| (namespace.to_owned(), name.clone()))
+    }
+}
+
+fn note<G: Clone + Eq + std::hash::Hash, T: Ord>(index: &mut HashMap<G, BTreeSet<T>>, group: G, entry: T, fate: Fate) {
+    let entries = index.entry(group.clone()).or_default();
+    match fate {
+        Fate::There => entries.insert(entry),
+        Fate::Gone => entries.remove(&entry),
+    };
+    if entries.is_empty() {
+        index.remove(&group);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tenant(namespace: &str, name: &str, cluster: &str) -> Tenant {
+        let spec = format!("{{clusterRef: {{name: {cluster}, namespace: storage}}}}");
+        serde_yaml::from_str(&format!("{{metadata: {{name: {name}, namespace: {namespace}}}, spec: {spec}}}")).unwrap()
+    }
+
+    #[test]
+    fn tenants_are_found_across_namespaces_and_nothing_stays_of_those_that_went() {
+        let all = [
+            tenant("a", "x", "prod"),
+            tenant("b", "x", "prod"),
+            tenant("b", "y", "prod"),
+            tenant("c", "x", "test"),
+        ];
+        let mut index = TenantIndex::default();
+        index.note(&tenant("c", "x", "prod"), Fate::There);
+        for tenant in &all {
+            index.note(tenant, Fate::There);
+        }
+        let get = |wanted: &Key| all.iter().find(|tenant| key(*tenant) == *wanted).cloned().map(Box::new);
+        for (name, count) in [(None, 3), (Some("x"), 2), (Some("y"), 1), (Some("w"), 0)] {
+            assert_eq!(index.of_cluster(&cluster_of(&all[0]), name, get).len(), count, "{name:?}");
+        }
+        assert_eq!(index.in_namespace("b").count(), 2);
+        for tenant in &all {
+            index.note(tenant, Fate::Gone);
+        }
+        assert!(index.by_cluster.is_empty() && index.by_namespace.is_empty());
+    }
+}

@@ -150,6 +150,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::CONTRACT,
+            Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
             Command::PutTenant { config, .. } => tenants::commands::level(&config.limits),
             Command::Sweep { .. }
             | Command::SweepTenant { .. }

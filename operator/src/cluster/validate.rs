@@ -8,7 +8,12 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
-use kvfleet_crds::{KvCluster, KvClusterSpec, cluster::WhenDeleted, names::ClusterNames, spelling};
+use kvfleet_crds::{
+    KvCluster, KvClusterSpec,
+    cluster::{FromNamespaces, WhenDeleted},
+    names::ClusterNames,
+    spelling,
+};
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size};

@@ -60,6 +60,10 @@ write to the operator's own objects.
 
 {{- /* What it reads outside of namespaces. With watchNamespaces it has none of these rights, and works without them. */}}
 {{- define "kvfleet.clusterRules" -}}
+# Their labels, for `tenancy.allowedNamespaces.selector`.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get, list, watch]
 {{- end }}
 
 {{- if .Values.rbac.create }}

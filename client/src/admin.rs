@@ -4,11 +4,11 @@
 //! the identity in its certificate, never because of its address: pods move, and another cluster's pod may have taken the address over.
 //! A call is never repeated behind the caller's back.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use kvfleet_api::{
     Code, Problem,
-    admin::{Initialize, MemberReport, MembersChanged, NewMember, Released, Settings, SettingsStatus},
+    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Released, Settings, SettingsStatus},
     path,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
@@ -45,6 +45,16 @@ impl std::fmt::Debug for AdminTls {
     }
 }
 
+/// What keeps a caller from writing after another has taken its place.
+pub trait Fence: std::fmt::Debug + Send + Sync + 'static {
+    /// The epoch that a call carries.
+    fn epoch(&self) -> u64;
+    /// How long a write that begins now may take; none: it must not be sent.
+    fn time_to_write(&self) -> Option<Duration>;
+    /// A member has answered that this is the highest epoch that it has seen.
+    fn observe(&self, epoch: u64);
+}
+
 /// Why a call gave no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -59,6 +69,9 @@ pub enum Error {
         /// What went wrong.
         source: reqwest::Error,
     },
+    /// The write was stopped by the client's [`Fence`] or by the member's epoch, and had no effect.
+    #[error("the write was fenced off: another operator may be active")]
+    Fenced,
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -79,7 +92,7 @@ impl Error {
     pub fn code(&self) -> Option<Code> {
         match self {
             Error::Refused(problem) => Some(problem.code),
-            Error::Transport { .. } | Error::Tls(_) | Error::Unexpected { .. } => None,
+            Error::Transport { .. } | Error::Fenced | Error::Tls(_) | Error::Unexpected { .. } => None,
         }
     }
 
@@ -88,7 +101,7 @@ impl Error {
     pub fn is_retryable(&self) -> bool {
         match self {
             Error::Refused(problem) => problem.retryable,
-            Error::Transport { .. } => true,
+            Error::Transport { .. } | Error::Fenced => true,
             Error::Tls(_) => false,
             Error::Unexpected { status, .. } => *status >= 500,
         }
@@ -99,6 +112,7 @@ impl Error {
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     http: reqwest::Client,
+    fence: Option<Arc<dyn Fence>>,
 }
 
 impl AdminClient {
@@ -115,13 +129,21 @@ impl AdminClient {
             .https_only(true)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT)
-            .pool_idle_timeout(Duration::from_secs(30))
+            // A member closes a connection that is idle for 10 s: a call sent at that moment would fail.
+            .pool_idle_timeout(Duration::from_secs(9))
             .pool_max_idle_per_host(1)
             .tcp_nodelay(true)
             .no_proxy()
             .build()
             .map_err(TlsError::Client)?;
-        Ok(AdminClient { http })
+        Ok(AdminClient { http, fence: None })
+    }
+
+    /// The same client, whose every call carries the fence's epoch and whose writes ask it first.
+    #[must_use]
+    pub fn fenced(mut self, fence: impl Fence) -> Self {
+        self.fence = Some(Arc::new(fence));
+        self
     }
 
     /// What the member knows of itself and its group.
@@ -269,12 +291,25 @@ impl AdminClient {
         body: Option<&impl Serialize>,
     ) -> Result<T, Error> {
         let transport = |source| Error::Transport { address, source };
-        let mut request = self.http.request(method, format!("https://{address}{path}"));
+        let mut request = self.http.request(method.clone(), format!("https://{address}{path}"));
+        if let Some(fence) = &self.fence {
+            request = request.header(EPOCH_HEADER, fence.epoch());
+            if !method.is_safe() {
+                request = request.timeout(fence.time_to_write().ok_or(Error::Fenced)?.min(TIMEOUT));
+            }
+        }
         if let Some(body) = body {
             request = request.json(body);
         }
         let response = request.send().await.map_err(transport)?;
         let status = response.status();
+        let highest = response
+            .headers()
+            .get(EPOCH_HEADER)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        if let Some((fence, highest)) = self.fence.as_ref().zip(highest) {
+            fence.observe(highest);
+        }
         let body = response.bytes().await.map_err(transport)?;
         let unexpected = |_| Error::Unexpected {
             address,
@@ -282,7 +317,10 @@ impl AdminClient {
             body: String::from_utf8_lossy(&body).chars().take(200).collect(),
         };
         if !status.is_success() {
-            return Err(serde_json::from_slice(&body).map_or_else(unexpected, Error::Refused));
+            let problem: Box<Problem> = serde_json::from_slice(&body).map_err(unexpected)?;
+            // Callers take a conflict for a statement about what they sent.
+            let is_fenced = problem.pointer.as_deref() == Some(EPOCH_HEADER);
+            return Err(if is_fenced { Error::Fenced } else { Error::Refused(problem) });
         }
         serde_json::from_slice(if body.is_empty() { b"null" } else { &body }).map_err(unexpected)
     }

@@ -5,6 +5,7 @@
 //! no caller reaches a tenant's data through here.
 
 mod access;
+mod epoch;
 mod failure;
 mod formation;
 mod member;

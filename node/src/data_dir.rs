@@ -7,6 +7,7 @@
 //!          /sm/              the state machine (`storage` says what is in it)
 //!          /history/         the changes of records, for those who follow them
 //!          /members.json     the group's members as last known: whom to ask when the rest cannot be read
+//!          /epoch.json       the highest epoch that an operator has shown
 //!          /quarantine.json  why the member must not take part any more
 //!          /aside.json       a replacement under way
 //!          /damaged-<s>/     what a member was before it was replaced (s: Unix seconds); only the newest is kept
@@ -17,6 +18,7 @@
 //! found and what to do. Absent by design: what is inside `raft/` and `sm/`, and every decision to put data aside.
 
 mod durable;
+mod epoch;
 mod error;
 mod identity;
 mod lock;
@@ -26,6 +28,7 @@ mod quarantine;
 
 use std::path::{Path, PathBuf};
 
+pub use epoch::{known_epoch, remember_epoch};
 pub use error::DataDirError;
 pub use identity::{FORMAT, Identity, NoRandomness, new_cluster_id};
 pub use lock::{Lock, acquire};

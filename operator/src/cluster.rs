@@ -45,8 +45,6 @@ use crate::{
 const URGENT: Duration = Duration::from_millis(200);
 /// How often members are asked otherwise: a leadership that moved without a pod's doing is seen within this.
 const CALM: Duration = Duration::from_secs(2);
-/// All at a time: each waits for its own members.
-const CONCURRENCY: u16 = 0;
 
 struct Clusters {
     context: Arc<Context>,
@@ -55,7 +53,7 @@ struct Clusters {
 /// Reconciles all KvClusters for as long as it is polled.
 pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>) {
     let clusters = Clusters { context: context.clone() };
-    controller::run(&context, clusters, context.caches.cluster_scopes(), triggers, CONCURRENCY).await;
+    controller::run(&context, clusters, context.caches.cluster_scopes(), triggers).await;
 }
 
 impl Reconciler for Clusters {

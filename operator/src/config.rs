@@ -3,9 +3,12 @@
 //! In: the command line and the environment. Out: a validated [`Config`]. Absent: everything about one cluster, which stands in its
 //! KvCluster.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
+
+/// How long the Lease may last.
+pub const LEASE_SECONDS: RangeInclusive<u64> = 2..=300;
 
 /// The command line.
 #[derive(Debug, Parser)]
@@ -72,9 +75,21 @@ pub struct RunArguments {
     /// The Lease that decides which replica is active.
     #[arg(long, env = "KVFLEET_LEASE_NAME", default_value = "kvfleet")]
     pub lease_name: String,
-    /// Where `/livez`, `/readyz` and `/metrics` answer.
-    #[arg(long, env = "KVFLEET_HEALTH_LISTEN", default_value = "0.0.0.0:8081")]
+    /// Where `/livez` and `/readyz` answer. Without IPv6, the default falls back to IPv4.
+    #[arg(long, env = "KVFLEET_HEALTH_LISTEN", default_value = "[::]:8081")]
     pub health_listen: SocketAddr,
+    /// Where `/metrics` answers.
+    #[arg(long, env = "KVFLEET_METRICS_LISTEN", default_value = "[::]:8080")]
+    pub metrics_listen: SocketAddr,
+    /// Whether the metrics show the usage and limits of each Tenant.
+    #[arg(long, env = "KVFLEET_TENANT_METRICS", default_value_t = true, action = ArgAction::Set)]
+    pub tenant_metrics: bool,
+    /// How long a standby waits for an active replica that has fallen silent.
+    #[arg(long, env = "KVFLEET_LEASE_DURATION", default_value = "12s", value_parser = lease_duration)]
+    pub lease_duration: Duration,
+    /// How many objects of each kind are reconciled at a time.
+    #[arg(long, env = "KVFLEET_MAX_CONCURRENT_RECONCILES", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
+    pub max_concurrent_reconciles: u16,
 }
 
 /// The least severe messages that are written.
@@ -126,6 +141,14 @@ pub struct Config {
     pub watch_namespaces: Vec<String>,
     /// Where the health port listens.
     pub health_listen: SocketAddr,
+    /// Where the metrics port listens.
+    pub metrics_listen: SocketAddr,
+    /// Whether the metrics show each Tenant.
+    pub tenant_metrics: bool,
+    /// How long the Lease lasts, whole seconds.
+    pub lease_duration: Duration,
+    /// How many objects of each kind are reconciled at a time.
+    pub max_concurrent_reconciles: u16,
 }
 
 /// Why the operator cannot start with what it was told.
@@ -172,6 +195,10 @@ impl Config {
             pod_name,
             lease_name,
             health_listen,
+            metrics_listen,
+            tenant_metrics,
+            lease_duration,
+            max_concurrent_reconciles,
         } = arguments;
         let node_image = required(node_image, "--node-image", "KVFLEET_NODE_IMAGE")?;
         let (node_image_repository, version) = split_image(&node_image);
@@ -204,6 +231,10 @@ impl Config {
             lease_name,
             watch_namespaces: watch_namespaces.into_iter().filter(|namespace| !namespace.is_empty()).collect(),
             health_listen,
+            metrics_listen,
+            tenant_metrics,
+            lease_duration,
+            max_concurrent_reconciles,
         })
     }
 }
@@ -214,6 +245,12 @@ pub fn split_image(image: &str) -> (&str, &str) {
     let name = image.rsplit('/').next().unwrap_or(image);
     let version = name.find([':', '@']).map_or(0, |at| name.len() - at);
     image.split_at(image.len() - version)
+}
+
+fn lease_duration(text: &str) -> Result<Duration, String> {
+    let fits = |duration: &Duration| duration.subsec_nanos() == 0 && LEASE_SECONDS.contains(&duration.as_secs());
+    let duration = kvfleet_units::duration::parse(text).ok().filter(fits);
+    duration.ok_or_else(|| format!("give whole seconds from {}s to {}s", LEASE_SECONDS.start(), LEASE_SECONDS.end()))
 }
 
 fn required(value: Option<String>, flag: &'static str, variable: &'static str) -> Result<String, ConfigError> {

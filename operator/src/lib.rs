@@ -13,22 +13,32 @@ pub mod hash;
 pub mod health;
 pub mod lift_finalizers;
 pub mod logging;
+mod port;
 pub mod runtime;
 pub mod tenant;
 
-use std::{sync::Arc, time::Instant};
+use std::{net::SocketAddr, sync::Arc, time::Instant};
+
+use hyper::StatusCode;
+use tokio::task::JoinSet;
 
 use crate::{
     config::Config,
     health::Readiness,
     runtime::{
+        api_client::{self, Purpose},
         caches::{Caches, scope::Scope},
         context::Context,
-        lease::{Holder, LeaseError},
+        lease::{Holder, guard::LeaseGuard},
+        metrics::{Metrics, conditions::Conditions},
         triggers,
         watchdog::Watchdog,
     },
 };
+
+const HEALTH_CONNECTIONS: usize = 64;
+/// Few, since each may hold a scrape of some MiB.
+const METRICS_CONNECTIONS: usize = 4;
 
 /// Why the operator ended.
 #[derive(Debug, thiserror::Error)]
@@ -36,63 +46,99 @@ pub enum RunError {
     /// There is no way to the API server.
     #[error("no client for the API server can be made: run in a pod, or set KUBECONFIG")]
     Client(#[source] Box<kube::Error>),
-    /// The health port is taken.
-    #[error("cannot listen on {address} (--health-listen): choose another port")]
+    /// A port is taken.
+    #[error("cannot listen on {address} ({flag}): choose another port")]
     Listen {
-        address: std::net::SocketAddr,
+        flag: &'static str,
+        address: SocketAddr,
         source: std::io::Error,
     },
-    /// Another replica is or may be active.
-    #[error(transparent)]
-    Lease(#[from] LeaseError),
     /// A controller ended by itself.
     #[error("the watches of the API server ended: start again")]
     Ended,
 }
 
-/// Runs the operator until `shutdown` resolves, or something ends it.
+/// Runs the operator until `shutdown` resolves. A replica that loses the Lease stands by again: a restart would only add the kubelet's
+/// back-off to an outage of the API server.
 ///
 /// # Errors
 /// [`RunError`]
 pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
-    let listener = tokio::net::TcpListener::bind(config.health_listen)
-        .await
-        .map_err(|source| RunError::Listen {
-            address: config.health_listen,
-            source,
-        })?;
-    let readiness = Readiness::default();
-    let watchdog = Watchdog::default();
-    let health = tokio::spawn(health::serve(listener, readiness.clone(), watchdog.clone()));
-    let client = |error| RunError::Client(Box::new(error));
-    let plain = kube::Client::try_from(kubernetes.clone()).map_err(client)?;
-    let mut holder = Holder::new(plain.clone(), &config.namespace, &config.lease_name, &config.pod_name);
-    let guarded = holder.guard().guarded_client(kubernetes).map_err(client)?;
+    let (readiness, watchdog, metrics) = (Readiness::default(), Watchdog::default(), Metrics::default());
+    let _ports = open_ports(&config, readiness.clone(), watchdog.clone(), metrics.clone()).await?;
+    let client = |purpose| api_client::open(kubernetes.clone(), &purpose, &metrics).map_err(|error| RunError::Client(Box::new(error)));
+    let mut holder = Holder::new(client(Purpose::Lease(config.lease_duration))?, &config);
     tokio::pin!(shutdown);
-
-    let acquired = tokio::select! {
-        () = holder.acquire(|| readiness.set()) => true,
-        () = &mut shutdown => false,
-    };
-    if !acquired {
-        health.abort();
-        return Ok(());
+    loop {
+        let guard = tokio::select! {
+            guard = holder.acquire(|| readiness.set()) => guard,
+            () = &mut shutdown => return Ok(()),
+        };
+        tracing::info!(lease = config.lease_name, epoch = guard.epoch(), "active");
+        let term = Box::pin(lead(client(Purpose::Term(guard.clone()))?, &config, &guard, &watchdog, &metrics));
+        let end = tokio::select! {
+            biased;
+            () = &mut shutdown => Some(Ok(())),
+            error = holder.keep(&guard) => {
+                tracing::warn!(lease = config.lease_name, %error, "no longer active");
+                None
+            }
+            () = term => Some(Err(RunError::Ended)),
+        };
+        guard.end();
+        watchdog.stand_by();
+        metrics.stand_by();
+        if let Some(result) = end {
+            holder.release().await;
+            return result;
+        }
     }
-    tracing::info!(lease = config.lease_name, "active");
+}
+
+/// One term as the active replica. It begins with empty caches: another replica may have acted since the last.
+async fn lead(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdog: &Watchdog, metrics: &Metrics) {
     watchdog.activate(Instant::now());
     let scopes = Scope::of(&config.watch_namespaces);
     let (triggers, triggered) = triggers::open(&scopes);
-    let (caches, watches) = Caches::open(&plain, scopes, &triggers);
-    let context = Arc::new(Context::new(guarded, config, caches, triggers, watchdog.clone()));
-    let result = tokio::select! {
-        error = holder.keep() => Err(RunError::Lease(error)),
-        () = watches.run() => Err(RunError::Ended),
-        () = cluster::run(context.clone(), triggered.clusters) => Err(RunError::Ended),
-        () = tenant::run(context, triggered.tenants, triggered.changes) => Err(RunError::Ended),
-        () = watchdog.run() => Err(RunError::Ended),
-        () = &mut shutdown => Ok(()),
+    let (caches, watches) = Caches::open(&client, scopes, &triggers);
+    let clusters = caches.cluster_scopes().into_iter().map(|kept| kept.store);
+    metrics.add(Box::new(Conditions(clusters.collect())));
+    let context = Context::new(
+        client,
+        config.clone(),
+        caches,
+        triggers,
+        watchdog.clone(),
+        metrics.clone(),
+        guard.clone(),
+    );
+    let context = Arc::new(context);
+    // A task each, so that what wakes one does not poll the others. All end when the set is dropped.
+    let mut parts = JoinSet::new();
+    parts.spawn(watches.run());
+    parts.spawn(cluster::run(context.clone(), triggered.clusters));
+    parts.spawn(tenant::run(context.clone(), triggered.tenants, triggered.changes));
+    parts.spawn(async move { context.watchdog.run().await });
+    parts.join_next().await;
+}
+
+/// They answer until the set is dropped.
+async fn open_ports(config: &Config, readiness: Readiness, watchdog: Watchdog, metrics: Metrics) -> Result<JoinSet<()>, RunError> {
+    let (mut ports, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
+    let probe = move |path: &str| health::answer(path, &readiness, &watchdog);
+    let scrape = move |path: &str| match path {
+        "/metrics" => (StatusCode::OK, metrics.scrape(&reporter.report(Instant::now()), &lease)),
+        _ => (StatusCode::NOT_FOUND, "there is /metrics here\n".to_owned()),
     };
-    holder.release().await;
-    health.abort();
-    result
+    let listener = listen("--health-listen", config.health_listen).await?;
+    ports.spawn(port::serve(listener, HEALTH_CONNECTIONS, probe));
+    let listener = listen("--metrics-listen", config.metrics_listen).await?;
+    ports.spawn(port::serve(listener, METRICS_CONNECTIONS, scrape));
+    Ok(ports)
+}
+
+async fn listen(flag: &'static str, address: SocketAddr) -> Result<tokio::net::TcpListener, RunError> {
+    port::listen(address)
+        .await
+        .map_err(|source| RunError::Listen { flag, address, source })
 }

@@ -10,6 +10,7 @@
 //! ```
 
 pub mod admin_clients;
+pub mod api_client;
 pub mod applied;
 pub mod apply;
 pub mod caches;
@@ -20,7 +21,9 @@ pub mod key;
 pub mod lease;
 pub mod locked;
 pub mod memory;
+pub mod metrics;
 pub mod retry;
 pub mod role_binding;
 pub mod triggers;
+pub mod watch;
 pub mod watchdog;

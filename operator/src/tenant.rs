@@ -63,9 +63,6 @@ use crate::{
     },
 };
 
-/// How many Tenants are worked on at a time: a thousand that are applied together wait for members, not for the processor. [`turns`] keep
-/// one cluster from taking all of it.
-const CONCURRENCY: u16 = 64;
 /// A rotation is due by the wall clock, which a timer does not follow.
 const LONGEST: Duration = Duration::from_secs(3_600);
 /// While the key that signs is not there.
@@ -87,7 +84,7 @@ pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: Unbou
     let shared = Arc::new(shared);
     let tenants = Tenants { shared: shared.clone() };
     future::join4(
-        controller::run(&context, tenants, context.caches.tenant_scopes(), triggers, CONCURRENCY),
+        controller::run(&context, tenants, context.caches.tenant_scopes(), triggers),
         rounds::run(&shared, changes),
         shared.consents.run(),
         secrets::run(&shared, namespaces),

@@ -16,7 +16,7 @@ use k8s_openapi::api::{
 };
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, conditions::ConditionType};
-use kvfleet_operator::{RunError, config::Config};
+use kvfleet_operator::config::Config;
 use serde_json::json;
 
 #[path = "support/place.rs"]
@@ -24,7 +24,7 @@ mod place;
 #[path = "cluster/volumes.rs"]
 mod volumes;
 
-use place::{PATIENCE, Place};
+use place::Place;
 
 impl Place {
     async fn until_lease(&self, holder: &str) -> Result<()> {
@@ -151,24 +151,23 @@ async fn one_replica_is_active_and_a_released_lease_is_taken_at_once() -> Result
     let begun = std::time::Instant::now();
     first.stop().await?;
     place.until_lease("two").await?;
-    // Had it not been released, the second would have waited 15 s.
+    // Had it not been released, the second would have waited 12 s.
     ensure!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
     second.stop().await
 }
 
 #[tokio::test]
-async fn a_replica_whose_lease_is_taken_ends() -> Result<()> {
+async fn a_replica_whose_lease_is_taken_stands_by_and_takes_it_back_when_it_has_run_out() -> Result<()> {
     let place = Place::new("cluster").await?;
     let operator = place.operate();
     place.until_lease("one").await?;
-    let stolen = json!({ "spec": { "holderIdentity": "thief" } });
+    let begun = std::time::Instant::now();
+    let stolen = json!({ "spec": { "holderIdentity": "thief", "leaseDurationSeconds": 4 } });
     place.edit::<Lease>("kvfleet", stolen).await?;
-    let ended = tokio::time::timeout(PATIENCE, operator.task).await??;
-    ensure!(matches!(ended, Err(RunError::Lease(_))), "{ended:?}");
-    let lease = place.api::<Lease>().get("kvfleet").await?;
-    ensure!(
-        lease.spec.unwrap().holder_identity.as_deref() == Some("thief"),
-        "the lease of another is not released"
-    );
-    Ok(())
+    place.until_lease("one").await?;
+    ensure!(begun.elapsed() >= Duration::from_secs(4), "{:?}", begun.elapsed());
+    place.forming_cluster(json!({})).await?;
+    place.delete::<Lease>("kvfleet").await?;
+    place.until_lease("one").await?;
+    operator.stop().await
 }

@@ -23,7 +23,13 @@ use prometheus_client::registry::Registry;
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{access, failure, member::storage_used, router::BODY_BYTES};
+use super::{
+    access,
+    epoch::{self, Epoch},
+    failure,
+    member::storage_used,
+    router::BODY_BYTES,
+};
 use crate::{
     data_dir::FORMAT,
     metrics,
@@ -66,6 +72,7 @@ pub fn router(member: Quarantined) -> Router {
         .route(path::RELEASE, post(release))
         .fallback(refuse)
         .method_not_allowed_fallback(refuse)
+        .layer(middleware::from_fn_with_state(Epoch::open(&member.data_dir), epoch::check))
         .layer(DefaultBodyLimit::max(BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
         .layer(middleware::map_response(problem::in_every_error))

@@ -10,7 +10,13 @@ use axum::{
 };
 use kvfleet_api::path::admin as path;
 
-use super::{access, failure, formation, member::Member, members, membership, settings, stats, tenants};
+use super::{
+    access,
+    epoch::{self, Epoch},
+    failure, formation,
+    member::Member,
+    members, membership, settings, stats, tenants,
+};
 use crate::{
     metrics,
     problem::{self, Failure},
@@ -37,6 +43,7 @@ pub fn router(member: Member) -> Router {
         .route(path::METRICS, get(scrape))
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
+        .layer(middleware::from_fn_with_state(Epoch::open(&member.data_dir), epoch::check))
         .layer(DefaultBodyLimit::max(BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
         .layer(middleware::map_response(problem::in_every_error))

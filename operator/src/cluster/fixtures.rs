@@ -28,6 +28,10 @@ pub(crate) fn config() -> Config {
         lease_name: "kvfleet".to_owned(),
         watch_namespaces: Vec::new(),
         health_listen: ([127, 0, 0, 1], 0).into(),
+        metrics_listen: ([127, 0, 0, 1], 0).into(),
+        tenant_metrics: true,
+        lease_duration: std::time::Duration::from_secs(12),
+        max_concurrent_reconciles: 64,
     }
 }
 

@@ -19,6 +19,7 @@ use kvfleet_crds::{
 
 use super::{
     key::{Key, key},
+    lease::{epoch::Epoch, guard::LeaseGuard},
     locked::Locked,
 };
 use crate::error::Error;
@@ -33,6 +34,7 @@ pub type MemberPort = (String, SocketAddr, bool);
 
 pub struct AdminClients {
     client: Client,
+    guard: LeaseGuard,
     cached: Locked<HashMap<Key, CachedAdmin>>,
 }
 
@@ -60,9 +62,10 @@ impl CachedAdmin {
 }
 
 impl AdminClients {
-    pub fn new(client: Client) -> Self {
+    pub fn new(client: Client, guard: LeaseGuard) -> Self {
         AdminClients {
             client,
+            guard,
             cached: Locked::default(),
         }
     }
@@ -110,7 +113,8 @@ impl AdminClients {
         cached.checked = Instant::now();
         let made = read.and_then(|secret| {
             let known = cached.client.clone().filter(|_| cached.version == secret.resource_version());
-            let client = known.map_or_else(|| admin_from(&secret), Ok)?;
+            let fenced = |client: AdminClient| client.fenced(Epoch::new(self.guard.clone()));
+            let client = known.map_or_else(|| admin_from(&secret).map(fenced), Ok)?;
             Ok((client, secret.resource_version()))
         });
         match made {

@@ -11,6 +11,8 @@ use super::{
     applied::Applied,
     caches::Caches,
     events::{Happened, Recorder},
+    lease::guard::LeaseGuard,
+    metrics::Metrics,
     triggers::Triggers,
     watchdog::Watchdog,
 };
@@ -34,20 +36,30 @@ pub struct Context {
     pub applied: Applied,
     /// Whether every object is looked at.
     pub watchdog: Watchdog,
+    pub metrics: Metrics,
     recorder: Recorder,
 }
 
 impl Context {
-    pub fn new(client: Client, config: Config, caches: Caches, triggers: Arc<Triggers>, watchdog: Watchdog) -> Self {
+    pub fn new(
+        client: Client,
+        config: Config,
+        caches: Caches,
+        triggers: Arc<Triggers>,
+        watchdog: Watchdog,
+        metrics: Metrics,
+        guard: LeaseGuard,
+    ) -> Self {
         Context {
             recorder: Recorder::new(client.clone(), config.pod_name.clone()),
-            admins: AdminClients::new(client.clone()),
+            admins: AdminClients::new(client.clone(), guard),
             applied: Applied::default(),
             client,
             config,
             caches,
             triggers,
             watchdog,
+            metrics,
         }
     }
 
@@ -86,7 +98,7 @@ mod tests {
     use kvfleet_crds::KvCluster;
 
     use super::*;
-    use crate::runtime::triggers;
+    use crate::runtime::{lease::guard::Moment, triggers};
 
     /// An API server that never answers.
     struct Hangs;
@@ -111,7 +123,8 @@ mod tests {
         let (triggers, _triggered) = triggers::open(&[]);
         let (caches, _watches) = Caches::open(&client, Vec::new(), &triggers);
         let config = crate::cluster::fixtures::config();
-        let context = Context::new(client, config, caches, triggers, Watchdog::default());
+        let guard = LeaseGuard::new(config.lease_duration, Moment::now());
+        let context = Context::new(client, config, caches, triggers, Watchdog::default(), Metrics::default(), guard);
         let cluster = KvCluster::new(
             "prod",
             serde_json::from_value(serde_json::json!({ "storage": { "size": "1Gi" } })).unwrap(),

@@ -3,37 +3,57 @@
 //! In: a kind as it is kept, triggers, and a [`Reconciler`]. Out: looks, with what is remembered of the object, noted for the watchdog; a
 //! failed one is tried again by the policy of [`retry`]. Absent: what a look does.
 
+pub mod queue;
+
 use std::{
-    fmt::Debug,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
-use futures::{StreamExt, channel::mpsc::UnboundedReceiver, future, stream};
+use futures::{FutureExt, StreamExt, channel::mpsc::UnboundedReceiver, stream};
 use kube::{
     Resource,
-    runtime::{
-        Controller,
-        controller::{self, Action},
-        reflector::{ObjectRef, Store},
-    },
+    runtime::reflector::{ObjectRef, Store},
 };
-use serde::de::DeserializeOwned;
+use kvfleet_crds::{KvCluster, Tenant};
+use tokio::task::JoinSet;
 
+use self::queue::{Cause, Queue};
 use super::{
     caches::kept::Kept,
     context::Context,
     key::{Key, key, reference},
     memory::{Memories, Memory},
+    metrics::controller::ControllerMetrics,
     retry,
-    watchdog::{Known, Looks, Outcome},
+    watchdog::{Known, Looks},
 };
-use crate::error::{Error, chain};
+use crate::error::Error;
+
+/// Timers that are due within this of each other wake the process once: at rest, waking costs as much as the work.
+const TIMER_SLACK: Duration = Duration::from_millis(50);
+
+/// A kind whose status says which spec it speaks of.
+pub trait Reconciled: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
+    fn observed_generation(&self) -> Option<i64>;
+}
+
+impl Reconciled for KvCluster {
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
+}
+
+impl Reconciled for Tenant {
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
+}
 
 /// What a controller does with an object of its kind.
 pub trait Reconciler: Send + Sync + 'static {
     const KIND: &'static str;
-    type Object: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static;
+    type Object: Reconciled;
     /// What is remembered of an object between looks.
     type Notes: Default + Send + 'static;
 
@@ -50,92 +70,118 @@ pub trait Reconciler: Send + Sync + 'static {
     }
 }
 
-/// What the looks at the objects of one scope share.
+/// What the looks at the objects of one kind share.
 struct Work<R: Reconciler> {
-    reconciler: Arc<R>,
-    store: Store<R::Object>,
+    reconciler: R,
+    stores: Vec<Store<R::Object>>,
     looks: Arc<Looks>,
     memories: Memories<R::Notes>,
+    metrics: ControllerMetrics,
 }
 
-/// A look has failed, which was told where it happened.
-#[derive(Debug, thiserror::Error)]
-#[error("the look failed")]
-struct Failed {
-    again: Duration,
-}
-
-/// Looks at objects for as long as it is polled: at most `concurrency` of each scope at a time, 0 for all. No look begins before the caches
-/// are filled; what is triggered meanwhile waits in its queue, a name for each change.
+/// Looks at objects for as long as it is polled; looks under way end when it is dropped. No look begins before the caches are filled.
 pub async fn run<R: Reconciler>(
     context: &Context,
     reconciler: R,
     scopes: Vec<Kept<R::Object>>,
     triggers: Vec<UnboundedReceiver<ObjectRef<R::Object>>>,
-    concurrency: u16,
 ) {
-    let reconciler = Arc::new(reconciler);
-    let works = scopes.into_iter().zip(triggers).map(|(kept, triggers)| {
-        let (store, listed, are_filled) = (kept.store.clone(), kept.listed, context.caches.are_filled());
-        let there = move || {
-            let all_are_listed = listed.load(Ordering::Relaxed) && are_filled();
-            all_are_listed.then(|| store.state().iter().map(|object| known(&**object)).collect())
-        };
-        let work = Arc::new(Work {
-            reconciler: reconciler.clone(),
-            looks: context.watchdog.add(R::KIND, there),
-            store: kept.store,
-            memories: Memories::default(),
-        });
-        async move {
-            context.caches.filled().await;
-            // All changes come as triggers.
-            Controller::for_stream(stream::empty(), work.store.clone())
-                .with_config(controller::Config::default().concurrency(concurrency))
-                .reconcile_on(triggers)
-                .run(look::<R>, |_, failed: &Failed, _| Action::requeue(failed.again), work)
-                .for_each(|result| {
-                    match result {
-                        // The object went while it was waiting for its turn.
-                        Ok(_) | Err(controller::Error::ReconcilerFailed(..) | controller::Error::ObjectNotFound(_)) => {}
-                        Err(error) => tracing::warn!(error = %chain(&error), "a controller stumbles"),
-                    }
-                    future::ready(())
-                })
-                .await;
-        }
+    let workers = context.config.max_concurrent_reconciles;
+    let work = Arc::new(Work {
+        reconciler,
+        stores: scopes.iter().map(|kept| kept.store.clone()).collect(),
+        looks: context.watchdog.add(R::KIND, there(scopes, context.caches.are_filled())),
+        memories: Memories::default(),
+        metrics: context.metrics.controller(R::KIND, workers),
     });
-    future::join_all(works).await;
-}
-
-fn known<K: Resource>(object: &K) -> Known {
-    Known {
-        key: key(object),
-        generation: object.meta().generation.unwrap_or_default(),
+    let mut triggers = stream::select_all(triggers).ready_chunks(1_024);
+    let mut filled = std::pin::pin!(context.caches.filled());
+    let mut is_filled = false;
+    let mut queue = Queue::new(usize::from(workers));
+    let mut running = JoinSet::new();
+    loop {
+        let now = Instant::now();
+        while is_filled && let Some((key, cause, due)) = queue.take(now) {
+            work.metrics.adds.inc();
+            work.metrics.waited.observe(now.duration_since(due).as_secs_f64());
+            running.spawn(work.clone().look(key.clone(), cause).map(|again| (key, again)));
+        }
+        work.metrics.depth.set(queue.depth(now) as i64);
+        work.metrics.workers.set(running.len() as i64);
+        let timer = queue.next_timer();
+        tokio::select! {
+            () = &mut filled, if !is_filled => is_filled = true,
+            () = tokio::time::sleep_until((timer.unwrap_or(now) + TIMER_SLACK).into()), if timer.is_some() => {}
+            Some(ended) = running.join_next() => {
+                // A look has panicked, which ends the operator.
+                let Ok((key, again)) = ended else { return };
+                let now = Instant::now();
+                queue.done(key, again.and_then(|again| now.checked_add(again)), now);
+            }
+            changed = triggers.next() => {
+                let Some(changed) = changed else { return };
+                for object in changed {
+                    let key = (object.namespace.unwrap_or_default(), object.name);
+                    let cause = work.cause(&key);
+                    queue.add(key, cause, Instant::now());
+                }
+            }
+        }
     }
 }
 
-async fn look<R: Reconciler>(object: Arc<R::Object>, work: Arc<Work<R>>) -> Result<Action, Failed> {
-    let Known { key, generation } = known(&*object);
-    work.looks.begin(key.clone(), generation, Instant::now());
-    let mut memory = work.memories.take(&key, object.meta().uid.clone());
-    // Boxed, as its steps are: a future that holds all of them would be copied as a whole at each spawn.
-    let result = match Box::pin(work.reconciler.reconcile(&object, &mut memory)).await {
-        Ok(again) => {
-            memory.failures = 0;
-            work.looks.end(&key, Outcome::Done, again, Instant::now());
-            Ok(again.map_or_else(Action::await_change, Action::requeue))
+/// Tells the watchdog which objects there are, once that is known.
+fn there<K: Reconciled>(scopes: Vec<Kept<K>>, are_filled: impl Fn() -> bool) -> impl Fn() -> Option<Vec<Known>> {
+    move || {
+        let all_are_listed = scopes.iter().all(|kept| kept.listed.load(Ordering::Relaxed)) && are_filled();
+        let known = scopes.iter().flat_map(|kept| kept.store.state()).map(|object| Known {
+            key: key(&*object),
+            generation: object.meta().generation.unwrap_or_default(),
+        });
+        all_are_listed.then(|| known.collect())
+    }
+}
+
+impl<R: Reconciler> Work<R> {
+    fn get(&self, key: &Key) -> Option<Arc<R::Object>> {
+        let reference = reference(key);
+        self.stores.iter().find_map(|store| store.get(&reference))
+    }
+
+    fn cause(&self, key: &Key) -> Cause {
+        match self.get(key) {
+            Some(object) if object.observed_generation() != object.meta().generation => Cause::Edit,
+            _ => Cause::Change,
         }
-        Err(error) => {
-            retry::log(R::KIND, &key, &error, memory.failures);
-            let longest = work.reconciler.longest_pause(&object, &memory.notes);
-            let again = retry::pause(&error, memory.failures).min(longest);
-            memory.failures = memory.failures.saturating_add(1);
-            work.looks.end(&key, Outcome::Failed, Some(again), Instant::now());
-            Err(Failed { again })
-        }
-    };
-    let is_there = |key: &Key| work.store.get(&reference(key)).is_some();
-    work.memories.put(key, memory, work.store.len(), is_there);
-    result
+    }
+
+    /// One look, and when the next is due. An object that went while it was waiting needs none.
+    async fn look(self: Arc<Self>, key: Key, cause: Cause) -> Option<Duration> {
+        let object = self.get(&key)?;
+        let begun = Instant::now();
+        self.looks.begin(key.clone(), object.meta().generation.unwrap_or_default(), begun);
+        let mut memory = self.memories.take(&key, object.meta().uid.clone());
+        memory.has_changed = cause != Cause::Timer;
+        // Boxed, as its steps are: a future that holds all of them would be copied as a whole at each spawn.
+        let again = match Box::pin(self.reconciler.reconcile(&object, &mut memory)).await {
+            Ok(again) => {
+                memory.failures = 0;
+                again.map_or(&self.metrics.succeeded, |_| &self.metrics.requeued).inc();
+                again
+            }
+            Err(error) => {
+                retry::log(R::KIND, &key, &error, memory.failures);
+                let longest = self.reconciler.longest_pause(&object, &memory.notes);
+                let again = retry::pause(&error, memory.failures).min(longest);
+                memory.failures = memory.failures.saturating_add(1);
+                self.metrics.count_failure();
+                Some(again)
+            }
+        };
+        self.metrics.time_work(begun.elapsed());
+        self.looks.end(&key, again, Instant::now());
+        let objects = self.stores.iter().map(Store::len).sum();
+        self.memories.put(key, memory, objects, |key| self.get(key).is_some());
+        again
+    }
 }

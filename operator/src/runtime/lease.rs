@@ -1,92 +1,39 @@
 //! Which replica of the operator is active: a Lease of `coordination.k8s.io`, held by one replica at a time.
 //!
-//! In: a client and the Lease's name. Out: a [`LeaseGuard`] that every writing request asks, and the end of the process when the Lease is
-//! lost. Clocks of different machines are never compared: a standby takes over when it has seen the Lease unchanged for its whole duration
-//! by its own monotonic clock. Absent: any watch, for which the chart gives no right; a standby reads the Lease every second.
+//! In: a client and the Lease's name. Out: a [`LeaseGuard`] for each term, which every writing request asks. Clocks of different machines
+//! are never compared: a standby takes over when it has seen the Lease unchanged for its whole duration by its own monotonic clock.
+//! Absent: any watch, for which the chart gives no right; a standby polls.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+pub mod epoch;
+pub mod guard;
+
+use std::time::{Duration, Instant};
 
 use k8s_openapi::{
     api::coordination::v1::{Lease, LeaseSpec},
-    apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
+    apimachinery::pkg::apis::meta::v1::MicroTime,
     jiff::Timestamp,
 };
-use kube::{
-    Api, Client,
-    api::PostParams,
-    client::{Body, ClientBuilder},
+use kube::{Api, Client, api::PostParams};
+
+use self::guard::{LeaseGuard, Moment};
+use crate::{
+    config::{Config, LEASE_SECONDS},
+    error::chain,
 };
-use tower::filter::FilterLayer;
 
-use super::locked::Locked;
-
-/// How long a standby waits before it takes an unchanged Lease.
-const DURATION: Duration = Duration::from_secs(15);
-/// How long after the beginning of its last renewal the holder may write: shorter than [`DURATION`], so that a request that was let
-/// through has ended before a standby begins.
-const WRITABLE: Duration = Duration::from_secs(10);
-/// How often the holder renews.
-const RENEW: Duration = Duration::from_secs(3);
-/// How often a standby looks, and the holder tries again after a failed renewal.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// Until when this replica may write.
-#[derive(Clone, Debug, Default)]
-pub struct LeaseGuard {
-    until: Arc<Locked<Option<Instant>>>,
-}
-
-/// A request was stopped because another replica may be active.
-#[derive(Debug, thiserror::Error)]
-#[error("the operator's lease is not held: another replica may be active")]
-pub struct NotHeld;
+/// How often the holder renews within the Lease's duration.
+const RENEWALS: u32 = 6;
+/// How often within it a standby looks, and the holder tries again after a failure. A handover takes the duration and two of these.
+const POLLS: u32 = 24;
 
 /// Why the Lease is held no longer.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// Another replica has it.
-    #[error("the lease {name} was taken by {holder}")]
-    Taken {
-        name: String,
-        /// Who holds it.
-        holder: String,
-    },
-    /// It could not be renewed in time.
-    #[error("the lease {name} could not be renewed for {} s", WRITABLE.as_secs())]
-    Expired { name: String },
-}
-
-impl LeaseGuard {
-    /// Whether this replica may write now.
-    ///
-    /// # Errors
-    /// [`NotHeld`]
-    pub fn check(&self) -> Result<(), NotHeld> {
-        match *self.until.lock() {
-            Some(until) if Instant::now() < until => Ok(()),
-            _ => Err(NotHeld),
-        }
-    }
-
-    /// A client whose writing requests are stopped while the Lease is not held.
-    ///
-    /// # Errors
-    /// When the configuration makes no client.
-    pub fn guarded_client(&self, mut config: kube::Config) -> Result<Client, kube::Error> {
-        let guard = self.clone();
-        let layer = FilterLayer::new(move |request: hyper::Request<Body>| {
-            if !request.method().is_safe() {
-                guard.check()?;
-            }
-            Ok::<_, NotHeld>(request)
-        });
-        // Its own retries would go on below the guard for minutes, also of a request that the API server has refused for now.
-        config.default_retry = false;
-        Ok(ClientBuilder::try_from(config)?.with_layer(&layer).build())
-    }
+    #[error("the lease was taken by {holder}")]
+    Taken { holder: String },
+    #[error("the lease could not be renewed in time")]
+    Expired,
 }
 
 /// The Lease, seen from one replica.
@@ -94,82 +41,86 @@ pub struct Holder {
     api: Api<Lease>,
     name: String,
     identity: String,
-    guard: LeaseGuard,
-    /// The version last seen, and since when.
-    seen: Option<(String, Instant)>,
+    duration: Duration,
+    rival: Option<Rival>,
+}
+
+/// Another replica's hold on the Lease.
+#[derive(Debug)]
+struct Rival {
+    identity: String,
+    /// None: the Lease was deleted.
+    version: Option<String>,
+    /// When this version was first seen.
+    since: Instant,
+    duration: Duration,
+}
+
+enum Attempt {
+    /// Held, by a request sent at this moment.
+    Held(Moment),
+    HeldBy(String),
 }
 
 impl Holder {
-    /// For the replica `identity`. `client` must not be guarded.
-    pub fn new(client: Client, namespace: &str, name: &str, identity: &str) -> Self {
+    /// `client` must not be guarded.
+    pub fn new(client: Client, config: &Config) -> Self {
         Holder {
-            api: Api::namespaced(client, namespace),
-            name: name.to_owned(),
-            identity: identity.to_owned(),
-            guard: LeaseGuard::default(),
-            seen: None,
+            api: Api::namespaced(client, &config.namespace),
+            name: config.lease_name.clone(),
+            identity: config.pod_name.clone(),
+            duration: config.lease_duration,
+            rival: None,
         }
     }
 
-    /// What writers ask.
-    pub fn guard(&self) -> LeaseGuard {
-        self.guard.clone()
-    }
-
     /// Resolves when the Lease is held: at once when no replica has it. Calls `answered` whenever the API server has answered.
-    pub async fn acquire(&mut self, answered: impl Fn()) {
-        let mut told = false;
+    pub async fn acquire(&mut self, answered: impl Fn()) -> LeaseGuard {
+        let mut told = None;
         loop {
-            match self.attempt().await {
-                Ok(None) => {
-                    answered();
-                    return;
+            let news = match self.attempt().await.inspect(|_| answered()) {
+                Ok(Attempt::Held(begun)) => return LeaseGuard::new(self.duration, begun),
+                Ok(Attempt::HeldBy(holder)) => Ok(holder),
+                Err(error) => Err(chain(&error)),
+            };
+            if told.as_ref() != Some(&news) {
+                match &news {
+                    Ok(holder) => tracing::info!(lease = self.name, holder, "standing by"),
+                    Err(error) => tracing::warn!(lease = self.name, error, "cannot acquire the lease"),
                 }
-                Ok(Some(holder)) => {
-                    answered();
-                    if !told {
-                        tracing::info!(lease = self.name, holder, "standing by");
-                    }
-                    told = true;
-                }
-                Err(error) => tracing::warn!(lease = self.name, error = %crate::error::chain(&error), "cannot read the lease"),
             }
-            tokio::time::sleep(RETRY).await;
+            told = Some(news);
+            tokio::time::sleep(self.duration / POLLS).await;
         }
     }
 
     /// Renews until the Lease is lost.
-    pub async fn keep(&mut self) -> LeaseError {
+    pub async fn keep(&mut self, guard: &LeaseGuard) -> LeaseError {
+        let mut pause = self.duration / RENEWALS;
         loop {
-            tokio::time::sleep(RENEW).await;
-            loop {
-                let remaining = self
-                    .guard
-                    .until
-                    .lock()
-                    .map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
-                match tokio::time::timeout(remaining, self.attempt()).await {
-                    Ok(Ok(None)) => break,
-                    Ok(Ok(Some(holder))) => {
-                        *self.guard.until.lock() = None;
-                        return LeaseError::Taken {
-                            name: self.name.clone(),
-                            holder,
-                        };
-                    }
-                    Ok(Err(error)) => {
-                        tracing::warn!(lease = self.name, error = %crate::error::chain(&error), "cannot renew the lease");
-                        tokio::time::sleep(RETRY.min(remaining)).await;
-                    }
-                    Err(_) => return LeaseError::Expired { name: self.name.clone() },
-                }
+            // After a slow renewal less is left.
+            tokio::time::sleep(pause.min(guard.remaining() / 2)).await;
+            if guard.check().is_err() {
+                return LeaseError::Expired;
             }
+            pause = match tokio::time::timeout(guard.remaining(), self.attempt()).await {
+                // A term has no gap: after one, the caches may lack what another replica did meanwhile.
+                Ok(Ok(Attempt::Held(begun))) if guard.check().is_ok() => {
+                    guard.renew(begun);
+                    self.duration / RENEWALS
+                }
+                Ok(Ok(Attempt::Held(_))) | Err(_) => return LeaseError::Expired,
+                Ok(Ok(Attempt::HeldBy(holder))) => return LeaseError::Taken { holder },
+                Ok(Err(error)) => {
+                    tracing::warn!(lease = self.name, error = %chain(&error), "cannot renew the lease");
+                    self.duration / POLLS
+                }
+            };
         }
     }
 
-    /// Gives the Lease up, so that a standby takes it within a second. From here on nothing is written.
-    pub async fn release(&mut self) {
-        *self.guard.until.lock() = None;
+    /// Gives the Lease up, so that a standby takes it at its next look.
+    pub async fn release(&self) {
         let released = async {
             let mut lease = self.api.get(&self.name).await?;
             let spec = lease.spec.get_or_insert_default();
@@ -180,69 +131,98 @@ impl Holder {
             Ok::<_, kube::Error>(())
         };
         if let Err(error) = released.await {
-            tracing::warn!(lease = self.name, error = %crate::error::chain(&error), "cannot release the lease: a standby waits until it runs out");
+            tracing::warn!(lease = self.name, error = %chain(&error), "cannot release the lease: a standby waits until it runs out");
         }
     }
 
     /// Takes or renews the Lease; otherwise says who has it.
-    async fn attempt(&mut self) -> Result<Option<String>, kube::Error> {
-        // Counted from before the request: the API server may have stored the renewal long before its answer came.
-        let begun = Instant::now();
-        let now = MicroTime(Timestamp::now());
-        let Some(mut lease) = self.api.get_opt(&self.name).await? else {
-            let lease = Lease {
-                metadata: ObjectMeta {
-                    name: Some(self.name.clone()),
-                    ..ObjectMeta::default()
-                },
-                spec: Some(self.spec(now.clone(), now, 0)),
-            };
-            return match self.api.create(&PostParams::default(), &lease).await {
-                Ok(_) => Ok(self.held_since(begun)),
-                Err(kube::Error::Api(status)) if status.code == 409 => Ok(Some("another replica".to_owned())),
-                Err(error) => Err(error),
-            };
-        };
-        let old = lease.spec.take().unwrap_or_default();
-        let holder = old.holder_identity.clone().unwrap_or_default();
-        let version = lease.metadata.resource_version.clone().unwrap_or_default();
-        let mine = holder == self.identity;
-        if !mine && !holder.is_empty() {
-            let since = match &self.seen {
-                Some((seen, since)) if *seen == version => *since,
-                _ => begun,
-            };
-            self.seen = Some((version, since));
-            if begun.duration_since(since) < DURATION {
-                return Ok(Some(holder));
-            }
+    async fn attempt(&mut self) -> Result<Attempt, kube::Error> {
+        let stored = self.api.get_opt(&self.name).await?;
+        // Counted from after the answer: the rival may have renewed while the question was on its way.
+        self.rival = rival(self.rival.take(), stored.as_ref(), &self.identity, Instant::now());
+        if let Some(rival) = self.rival.as_ref().filter(|rival| rival.since.elapsed() < rival.duration) {
+            return Ok(Attempt::HeldBy(rival.identity.clone()));
         }
-        let transitions = old.lease_transitions.unwrap_or_default();
-        lease.spec = Some(match (mine, old.acquire_time) {
-            (true, Some(acquired)) => self.spec(acquired, now, transitions),
-            _ => self.spec(now.clone(), now, transitions.saturating_add(1)),
+        let exists = stored.is_some();
+        let mut lease = stored.unwrap_or_default();
+        let old = lease.spec.take().unwrap_or_default();
+        let is_mine = old.holder_identity.as_ref() == Some(&self.identity);
+        let now = MicroTime(Timestamp::now());
+        lease.metadata.name = Some(self.name.clone());
+        lease.spec = Some(LeaseSpec {
+            holder_identity: Some(self.identity.clone()),
+            lease_duration_seconds: i32::try_from(self.duration.as_secs()).ok(),
+            acquire_time: old.acquire_time.filter(|_| is_mine).or_else(|| Some(now.clone())),
+            renew_time: Some(now),
+            lease_transitions: Some(old.lease_transitions.map_or(0, |count| count.saturating_add(i32::from(!is_mine)))),
+            ..LeaseSpec::default()
         });
+        // Counted from before the request: the API server may have stored the renewal long before its answer came.
+        let begun = Moment::now();
         // The version that was read goes along: of two replicas that try at once, one is refused.
-        match self.api.replace(&self.name, &PostParams::default(), &lease).await {
-            Ok(_) => Ok(self.held_since(begun)),
-            Err(kube::Error::Api(status)) if status.code == 409 && !mine => Ok(Some("another replica".to_owned())),
+        let written = match exists {
+            true => self.api.replace(&self.name, &PostParams::default(), &lease).await,
+            false => self.api.create(&PostParams::default(), &lease).await,
+        };
+        match written {
+            Ok(_) => {
+                self.rival = None;
+                Ok(Attempt::Held(begun))
+            }
+            Err(kube::Error::Api(status)) if status.code == 409 && !is_mine => Ok(Attempt::HeldBy("another replica".to_owned())),
             Err(error) => Err(error),
         }
     }
+}
 
-    fn held_since(&self, begun: Instant) -> Option<String> {
-        *self.guard.until.lock() = Some(begun + WRITABLE);
-        None
+/// The other replica that may be writing, by the Lease as it is now and by what was seen before.
+fn rival(before: Option<Rival>, lease: Option<&Lease>, own: &str, now: Instant) -> Option<Rival> {
+    let version = lease.and_then(|lease| lease.metadata.resource_version.clone());
+    let unchanged = before.as_ref().filter(|before| before.version == version);
+    let since = unchanged.map_or(now, |before| before.since);
+    let Some(lease) = lease else {
+        // The holder of a deleted Lease goes on writing, and makes it again.
+        return before.map(|before| Rival { version, since, ..before });
+    };
+    let spec = lease.spec.as_ref()?;
+    let identity = spec.holder_identity.clone().filter(|holder| !holder.is_empty() && holder != own)?;
+    // The holder writes by its own duration, which may be longer than this replica's.
+    let seconds = u64::from(spec.lease_duration_seconds.unwrap_or_default().unsigned_abs());
+    Some(Rival {
+        identity,
+        version,
+        since,
+        duration: Duration::from_secs(seconds.clamp(*LEASE_SECONDS.start(), *LEASE_SECONDS.end())),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lease(holder: &str, version: &str) -> Lease {
+        let spec = serde_json::json!({ "holderIdentity": holder, "leaseDurationSeconds": 15 });
+        serde_json::from_value(serde_json::json!({ "metadata": { "resourceVersion": version }, "spec": spec })).unwrap()
     }
 
-    fn spec(&self, acquired: MicroTime, renewed: MicroTime, transitions: i32) -> LeaseSpec {
-        LeaseSpec {
-            holder_identity: Some(self.identity.clone()),
-            lease_duration_seconds: i32::try_from(DURATION.as_secs()).ok(),
-            acquire_time: Some(acquired),
-            renew_time: Some(renewed),
-            lease_transitions: Some(transitions),
-            ..LeaseSpec::default()
+    #[test]
+    fn a_standby_waits_from_the_last_change_also_when_that_is_a_deletion() {
+        let begun = Instant::now();
+        let at = |seconds| begun + Duration::from_secs(seconds);
+        let mut seen = None;
+        for (second, stored, since) in [
+            (0, None, None),
+            (1, Some(lease("other", "1")), Some(1)),
+            (2, Some(lease("other", "1")), Some(1)),
+            (3, Some(lease("other", "2")), Some(3)),
+            (4, None, Some(4)),
+            (5, None, Some(4)),
+            (6, Some(lease("", "3")), None),
+            (7, Some(lease("me", "4")), None),
+        ] {
+            seen = rival(seen, stored.as_ref(), "me", at(second));
+            let free = seen.as_ref().map(|rival| rival.since + rival.duration);
+            assert_eq!(free, since.map(|since| at(since + 15)), "at {second} s");
         }
     }
 }

@@ -16,13 +16,15 @@ pub struct Memory<N> {
     uid: Option<String>,
     /// Whether this is the first look at it.
     pub is_new: bool,
+    /// Whether a watch has told of a change since the last look began. Otherwise only time has passed.
+    pub has_changed: bool,
     /// Looks that failed, in a row.
     pub failures: u32,
     /// What its controller notes.
     pub notes: N,
 }
 
-/// Those of all objects of one kind and scope.
+/// Those of all objects of one kind.
 pub struct Memories<N> {
     kept: Locked<HashMap<Key, Memory<N>>>,
 }

@@ -14,8 +14,8 @@ const PASSING: u32 = 5;
 /// When to try again.
 pub fn pause(error: &Error, failures: u32) -> Duration {
     match error.kind() {
-        Kind::Conflict => Duration::from_millis(50),
-        Kind::Transient => Duration::from_millis(100)
+        Kind::Conflict if failures < PASSING => Duration::from_millis(50),
+        Kind::Conflict | Kind::Transient => Duration::from_millis(100)
             .saturating_mul(1 << failures.min(7))
             .min(Duration::from_secs(10)),
         Kind::Waits => Duration::from_secs(2),
@@ -24,6 +24,10 @@ pub fn pause(error: &Error, failures: u32) -> Duration {
 }
 
 pub fn log(kind: &str, key: &Key, error: &Error, failures: u32) {
+    // Trouble that lasts is told ever more rarely: status has it all the time.
+    if failures > PASSING && !failures.is_power_of_two() {
+        return;
+    }
     let (namespace, name) = key;
     let error_kind = error.kind();
     let error = chain(error);

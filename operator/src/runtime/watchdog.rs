@@ -16,7 +16,7 @@ use super::{key::Key, locked::Locked};
 /// How long after it was due a look is late. Longer than the longest honest look, in which every member of a group is asked in vain.
 pub const MARGIN: Duration = Duration::from_secs(60);
 /// How often the objects that there are are compared with the looks.
-const PERIOD: Duration = Duration::from_secs(5);
+const PERIOD: Duration = Duration::from_secs(15);
 /// How many late objects are named; the rest is counted.
 const NAMED: usize = 5;
 
@@ -25,15 +25,6 @@ const NAMED: usize = 5;
 pub struct Known {
     pub key: Key,
     pub generation: i64,
-}
-
-/// How a look ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// To its end.
-    Done,
-    /// With an error, and it is tried again.
-    Failed,
 }
 
 /// All controllers' looks. Clones share them.
@@ -49,7 +40,7 @@ struct Shared {
     parts: Vec<Arc<Looks>>,
 }
 
-/// The looks of one controller in one scope. One entry for each object that there is, some hundred bytes.
+/// The looks of one controller. One entry for each object that there is, some hundred bytes.
 pub struct Looks {
     kind: &'static str,
     known: Box<dyn Fn() -> Option<Vec<Known>> + Send + Sync>,
@@ -59,8 +50,6 @@ pub struct Looks {
 #[derive(Default)]
 struct State {
     looks: HashMap<Key, Look>,
-    done: u64,
-    failed: u64,
 }
 
 /// What is known of the looks at one object.
@@ -95,10 +84,6 @@ pub struct Kind {
     pub late: usize,
     /// By how much the latest is, seconds after it was due.
     pub latest_seconds: u64,
-    /// Looks that came to their end.
-    pub done: u64,
-    /// Looks that ended with an error.
-    pub failed: u64,
     /// Whether the API server's list has not come in time, so that nothing is known.
     pub deaf: bool,
 }
@@ -107,6 +92,11 @@ impl Watchdog {
     /// From now on objects are to be looked at.
     pub fn activate(&self, now: Instant) {
         self.shared.lock().active = Some(now);
+    }
+
+    /// From now on nothing is owed.
+    pub fn stand_by(&self) {
+        *self.shared.lock() = Shared::default();
     }
 
     /// The looks of one more controller. `known` answers with what there is; none until every list has come that a look needs.
@@ -127,15 +117,8 @@ impl Watchdog {
             (shared.active, shared.parts.clone())
         };
         let Some(active) = active else { return Report::default() };
-        let mut kinds: Vec<Kind> = Vec::new();
         let mut late = Vec::new();
-        for part in parts {
-            let kind = part.assess(active, now, &mut late);
-            match kinds.iter_mut().find(|other| other.kind == kind.kind) {
-                Some(other) => other.add(&kind),
-                None => kinds.push(kind),
-            }
-        }
+        let kinds = parts.iter().map(|part| part.assess(active, now, &mut late)).collect();
         late.sort_by(|one: &(Duration, String), other| other.cmp(one));
         late.truncate(NAMED);
         let named = late.into_iter().map(|(by, name)| format!("{name} ({} s)", by.as_secs()));
@@ -192,17 +175,6 @@ impl Report {
     }
 }
 
-impl Kind {
-    fn add(&mut self, other: &Kind) {
-        self.objects += other.objects;
-        self.late += other.late;
-        self.latest_seconds = self.latest_seconds.max(other.latest_seconds);
-        self.done += other.done;
-        self.failed += other.failed;
-        self.deaf |= other.deaf;
-    }
-}
-
 impl Looks {
     /// A look begins.
     pub fn begin(&self, key: Key, generation: i64, now: Instant) {
@@ -215,12 +187,8 @@ impl Looks {
     }
 
     /// It has ended; `again` says when the next one is due, none: when the object changes.
-    pub fn end(&self, key: &Key, outcome: Outcome, again: Option<Duration>, now: Instant) {
+    pub fn end(&self, key: &Key, again: Option<Duration>, now: Instant) {
         let mut state = self.state.lock();
-        match outcome {
-            Outcome::Done => state.done += 1,
-            Outcome::Failed => state.failed += 1,
-        }
         if let Some(look) = state.looks.get_mut(key) {
             look.running = None;
             look.due = again.map(|again| now + again);
@@ -240,8 +208,6 @@ impl Looks {
             objects: known.len(),
             late: 0,
             latest_seconds: 0,
-            done: state.done,
-            failed: state.failed,
             deaf,
         };
         for Known { key, generation } in known {
@@ -328,7 +294,7 @@ mod tests {
         fn look(&self, name: &str, generation: i64, seconds: u32, again: Option<Duration>) {
             let at = self.begun + SECOND * seconds;
             self.looks.begin(key(name), generation, at);
-            self.looks.end(&key(name), Outcome::Done, again, at);
+            self.looks.end(&key(name), again, at);
         }
     }
 
@@ -346,7 +312,7 @@ mod tests {
         );
         assert!(!trouble.contains("seen"), "{trouble}");
         let kind = &bench.watchdog.report(bench.begun + 61 * SECOND).kinds[0];
-        assert_eq!((kind.objects, kind.late, kind.latest_seconds, kind.done), (8, 7, 61, 2));
+        assert_eq!((kind.objects, kind.late, kind.latest_seconds), (8, 7, 61));
     }
 
     #[test]

@@ -76,6 +76,10 @@ impl Place {
             lease_name: "kvfleet".to_owned(),
             watch_namespaces: vec![self.namespace.clone()],
             health_listen: ([127, 0, 0, 1], 0).into(),
+            metrics_listen: ([127, 0, 0, 1], 0).into(),
+            tenant_metrics: true,
+            lease_duration: Duration::from_secs(12),
+            max_concurrent_reconciles: 64,
         }
     }
 

@@ -31,6 +31,7 @@ use crate::{
     runtime::{
         key::{Key, key, reference},
         locked::Locked,
+        watch,
     },
 };
 
@@ -83,17 +84,13 @@ where
         before: Vec::new(),
         tell,
     };
-    let watch = watcher::watcher(api, config)
-        .default_backoff()
-        .modify(trim)
-        .reflect(writer)
-        .for_each(move |event| {
-            match event {
-                Ok(event) => noted.note(event),
-                Err(error) => tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "a watch broke and is begun again"),
-            }
-            future::ready(())
-        });
+    let watch = watch::events(api, config).modify(trim).reflect(writer).for_each(move |event| {
+        match event {
+            Ok(event) => noted.note(event),
+            Err(error) => tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "a watch broke and is begun again"),
+        }
+        future::ready(())
+    });
     watches.push(watch.boxed());
     kept
 }

@@ -11,12 +11,7 @@ use k8s_openapi::api::{
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
-use kube::{
-    Api, Client, Resource,
-    api::PartialObjectMeta,
-    core::NamespaceResourceScope,
-    runtime::{reflector::ObjectRef, watcher},
-};
+use kube::{Api, Client, Resource, api::PartialObjectMeta, core::NamespaceResourceScope, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
     KvCluster, Tenant,
     names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER, NODE_APPLICATION},
@@ -34,6 +29,7 @@ use crate::runtime::{
     key::{Key, key, reference},
     locked::Locked,
     triggers::{Change, Triggers},
+    watch,
 };
 
 /// The objects of one scope.
@@ -82,7 +78,7 @@ impl Stores {
 fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<KvCluster> {
     keep(
         api,
-        watcher::Config::default(),
+        watch::config(),
         without_managers,
         |_| None,
         watches,
@@ -98,7 +94,7 @@ fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watc
 fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
     keep(
         api,
-        watcher::Config::default(),
+        watch::config(),
         tenants::trim,
         |_| None,
         watches,
@@ -124,7 +120,7 @@ fn made<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mu
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
-    let ours = watcher::Config::default().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_APPLICATION}={NODE_APPLICATION}"));
+    let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_APPLICATION}={NODE_APPLICATION}"));
     let triggers = triggers.clone();
     keep(api, ours, trim, made_for, watches, move |object, _| {
         if let Some(cluster) = made_for(object) {

@@ -1,0 +1,190 @@
+//! The way to the API server: every request is sent once, has a time limit and is counted.
+//!
+//! In: the way there, and what the client is for. Out: a client. Absent: retries, which would go on below the guard and outlive the Lease.
+
+use std::{
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::{FutureExt, TryFutureExt, future::BoxFuture};
+use http_body_util::{BodyExt, Full};
+use hyper::{Request, Response};
+use kube::{
+    Client,
+    client::{Body, ClientBuilder, DynBody},
+};
+use tower::{BoxError, Service, layer::layer_fn};
+
+use super::{lease::guard::LeaseGuard, metrics::Metrics};
+
+const CONNECT: Duration = Duration::from_secs(5);
+/// For one object, and for the beginning of a watch.
+const READ: Duration = Duration::from_secs(10);
+/// For one page of a list: the API server's own limit, since a selector may have to pass over every pod of a large cluster.
+const PAGE: Duration = Duration::from_secs(60);
+
+/// What a client is for.
+#[derive(Clone)]
+pub enum Purpose {
+    /// The Lease of this duration: a request on a dead connection must leave time for another.
+    Lease(Duration),
+    /// The work of one term: writes begin and end while the Lease is held.
+    Term(LeaseGuard),
+}
+
+/// A client with connections of its own.
+///
+/// # Errors
+/// When the configuration makes no client.
+pub fn open(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> Result<Client, kube::Error> {
+    config.default_retry = false;
+    config.connect_timeout = Some(CONNECT);
+    let layer = layer_fn(|inner| Limited {
+        inner,
+        purpose: purpose.clone(),
+        metrics: metrics.clone(),
+    });
+    Ok(ClientBuilder::try_from(config)?.with_layer(&layer).build())
+}
+
+struct Limited<S> {
+    inner: S,
+    purpose: Purpose,
+    metrics: Metrics,
+}
+
+impl Purpose {
+    /// How long a request may take, if it may be sent.
+    fn admit(&self, request: &mut Request<Body>) -> Result<Duration, BoxError> {
+        match self {
+            Purpose::Lease(duration) => Ok(*duration / 3),
+            Purpose::Term(guard) if !request.method().is_safe() => {
+                let limit = guard.check()?;
+                // The API server gives the write up too, also where it never learns that the connection was closed.
+                let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+                *request.uri_mut() = format!("{path}?{query}&timeout={}ms", limit.as_millis()).parse()?;
+                Ok(limit)
+            }
+            Purpose::Term(_) if has_parameter(request, "limit=") => Ok(PAGE),
+            Purpose::Term(_) => Ok(READ),
+        }
+    }
+}
+
+fn has_parameter(request: &Request<Body>, prefix: &str) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    query.split('&').any(|parameter| parameter.starts_with(prefix))
+}
+
+impl<S> Service<Request<Body>> for Limited<S>
+where
+    S: Service<Request<Body>, Response = Response<Box<DynBody>>, Error = BoxError, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<S::Response, BoxError>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let limit = match self.purpose.admit(&mut request) {
+            Ok(limit) => limit,
+            Err(error) => return std::future::ready(Err(error)).boxed(),
+        };
+        let (method, metrics) = (request.method().clone(), self.metrics.clone());
+        let answer = match has_parameter(&request, "watch=true") {
+            true => self.inner.call(request).boxed(),
+            false => whole(self.inner.call(request).boxed()),
+        };
+        let deadline = tokio::time::sleep(limit);
+        Box::pin(async move {
+            let result = tokio::select! {
+                // A process that wakes from a freeze must not send what it had admitted before.
+                biased;
+                () = deadline => Err(BoxError::from("the API server did not answer in time")),
+                result = answer => result,
+            };
+            metrics.count_request(&method, result.as_ref().ok().map(Response::status));
+            result
+        })
+    }
+}
+
+type Answer = BoxFuture<'static, Result<Response<Box<DynBody>>, BoxError>>;
+
+/// The answer with all of its body, so that the time limit covers that too.
+fn whole(answer: Answer) -> Answer {
+    let collected = answer.and_then(|response| {
+        let (head, body) = response.into_parts();
+        body.collect().map_ok(|body| {
+            let body: Box<DynBody> = Box::new(Full::new(body.to_bytes()).map_err(BoxError::from));
+            Response::from_parts(head, body)
+        })
+    });
+    collected.boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
+    use super::*;
+    use crate::runtime::{lease::guard::Moment, locked::Locked};
+
+    const BUSY: &str = "HTTP/1.1 503 Busy\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+
+    /// Sends one write, which fails, to a server that always gives this answer and closes no connection. Returns what the server got.
+    async fn write(purpose: Purpose, answer: &'static str) -> Vec<String> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut config = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
+        config.root_cert = Some(Vec::new());
+        let got = Arc::new(Locked::new(Vec::new()));
+        let requests = got.clone();
+        tokio::spawn(async move {
+            let mut streams = Vec::new();
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut head = Vec::with_capacity(1_024);
+                stream.read_buf(&mut head).await.unwrap();
+                requests.lock().push(String::from_utf8(head).unwrap());
+                stream.write_all(answer.as_bytes()).await.unwrap();
+                streams.push(stream);
+            }
+        });
+        let client = open(config, &purpose, &Metrics::default()).unwrap();
+        let sent = client.request_text(Request::delete("/api/v1/x").body(Vec::new()).unwrap());
+        tokio::time::timeout(READ, sent).await.expect("it hangs").unwrap_err();
+        got.lock().clone()
+    }
+
+    fn guard() -> LeaseGuard {
+        LeaseGuard::new(Duration::from_secs(60), Moment::now())
+    }
+
+    #[tokio::test]
+    async fn a_write_is_sent_once_and_names_its_time_limit() {
+        let got = write(Purpose::Term(guard()), BUSY).await;
+        assert!(got.len() == 1 && got[0].contains("&timeout="), "{got:?}");
+    }
+
+    #[tokio::test]
+    async fn no_write_is_sent_without_the_lease() {
+        let guard = guard();
+        guard.end();
+        assert_eq!(write(Purpose::Term(guard), BUSY).await, [""; 0]);
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_never_comes_or_never_ends_is_given_up() {
+        for answer in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"] {
+            write(Purpose::Lease(Duration::from_millis(600)), answer).await;
+        }
+    }
+}

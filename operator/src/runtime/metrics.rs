@@ -1,0 +1,151 @@
+//! The operator's metrics. Where operators written with controller-runtime have a name for one, it has that name, so their dashboards fit.
+//!
+//! In: counts from clients and controllers, collectors, and the watchdog's report. Out: the text of a scrape. Absent: the port.
+
+pub mod conditions;
+pub mod controller;
+mod process;
+
+use std::{sync::Arc, time::SystemTime};
+
+use hyper::{Method, StatusCode};
+use prometheus_client::{
+    collector::Collector,
+    encoding::prometheus_text,
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    registry::Registry,
+};
+
+use self::{
+    controller::{ControllerMetrics, Families},
+    process::Process,
+};
+use super::{locked::Locked, watchdog::Report};
+
+type Labels = Vec<(&'static str, String)>;
+
+/// Clones share them.
+#[derive(Clone)]
+pub struct Metrics(Arc<Shared>);
+
+struct Shared {
+    /// What lasts as long as the process.
+    registry: Registry,
+    /// What only the active replica knows.
+    term: Locked<Registry>,
+    requests: Family<Labels, Counter>,
+    controllers: Families,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        let mut registry = Registry::default();
+        let requests = Family::default();
+        registry.register("rest_client_requests", "Requests to the API server", requests.clone());
+        registry.register_collector(Box::new(Process {
+            started: SystemTime::now(),
+        }));
+        Metrics(Arc::new(Shared {
+            controllers: Families::register(&mut registry),
+            registry,
+            term: Locked::default(),
+            requests,
+        }))
+    }
+}
+
+impl Metrics {
+    /// Adds what is read at each scrape, until the Lease is lost.
+    pub fn add(&self, collector: Box<dyn Collector>) {
+        self.0.term.lock().register_collector(collector);
+    }
+
+    /// Drops the collectors, and with them the caches that they read.
+    pub fn stand_by(&self) {
+        *self.0.term.lock() = Registry::default();
+    }
+
+    pub fn controller(&self, kind: &str, workers: u16) -> ControllerMetrics {
+        self.0.controllers.of(kind, workers)
+    }
+
+    /// `status` none: there was no answer.
+    pub fn count_request(&self, method: &Method, status: Option<StatusCode>) {
+        let code = status.as_ref().map_or("<error>", StatusCode::as_str);
+        let labels = vec![("code", code.to_owned()), ("method", method.to_string())];
+        self.0.requests.get_or_create(&labels).inc();
+    }
+
+    pub fn scrape(&self, report: &Report, lease: &str) -> String {
+        let mut text = String::new();
+        for registry in [&reported(report, lease), &self.0.registry, &self.0.term.lock()] {
+            // Writing into a `String` does not fail.
+            let _ = prometheus_text::encode(&mut text, registry);
+        }
+        text
+    }
+}
+
+fn reported(report: &Report, lease: &str) -> Registry {
+    let [leader, objects, late, latest]: [Family<Labels, Gauge>; 4] = Default::default();
+    leader
+        .get_or_create(&vec![("name", lease.to_owned())])
+        .set(i64::from(report.active));
+    for kind in &report.kinds {
+        let labels = vec![("kind", kind.kind.to_owned())];
+        for (family, value) in [
+            (&objects, kind.objects as u64),
+            (&late, kind.late as u64),
+            (&latest, kind.latest_seconds),
+        ] {
+            family.get_or_create(&labels).set(i64::try_from(value).unwrap_or(i64::MAX));
+        }
+    }
+    let mut registry = Registry::default();
+    registry.register("leader_election_master_status", "1 while this replica holds the lease", leader);
+    let own = registry.sub_registry_with_prefix("kvfleet_operator");
+    own.register("objects", "Objects that there are", objects);
+    own.register(
+        "objects_late",
+        "Objects that were not looked at in time; above 0 something is wrong",
+        late,
+    );
+    own.register("latest_seconds", "By how much the latest object is late, 0 while none is", latest);
+    registry
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::watchdog::Kind;
+
+    #[test]
+    fn a_scrape_has_the_names_that_dashboards_ask_for() {
+        let metrics = Metrics::default();
+        metrics.controller("KvCluster", 8).count_failure();
+        metrics.count_request(&Method::GET, Some(StatusCode::OK));
+        let report = Report {
+            active: true,
+            kinds: vec![Kind {
+                kind: "Tenant",
+                objects: 9,
+                late: 2,
+                latest_seconds: 70,
+                deaf: false,
+            }],
+            named: Vec::new(),
+        };
+        let text = metrics.scrape(&report, "kvfleet");
+        for line in [
+            r#"leader_election_master_status{name="kvfleet"} 1"#,
+            r#"controller_runtime_reconcile_total{controller="kvcluster",result="error"} 1"#,
+            r#"workqueue_retries_total{controller="kvcluster",name="kvcluster"} 1"#,
+            r#"rest_client_requests_total{code="200",method="GET"} 1"#,
+            r#"kvfleet_operator_objects_late{kind="Tenant"} 2"#,
+            "process_cpu_seconds_total ",
+            "process_resident_memory_bytes ",
+        ] {
+            assert!(text.lines().any(|found| found.starts_with(line)), "{line} is missing in:\n{text}");
+        }
+    }
+}

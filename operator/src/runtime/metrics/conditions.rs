@@ -1,0 +1,36 @@
+//! The conditions of each KvCluster, read from the cache at a scrape: a cluster that is gone leaves no series behind.
+
+use std::fmt;
+
+use kube::runtime::reflector::Store;
+use kvfleet_crds::KvCluster;
+use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
+
+use crate::runtime::key::key;
+
+#[derive(Debug)]
+pub struct Conditions(pub Vec<Store<KvCluster>>);
+
+impl Collector for Conditions {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let help = "1 for each condition of a KvCluster, with its present status and reason.";
+        let mut family = encoder.encode_descriptor("kvfleet_cluster_condition", help, None, MetricType::Gauge)?;
+        for cluster in self.0.iter().flat_map(Store::state) {
+            let (namespace, name) = key(&*cluster);
+            for condition in cluster.status.iter().flat_map(|status| &status.conditions) {
+                let labels = [
+                    ("namespace", namespace.as_str()),
+                    ("name", &name),
+                    ("type", &condition.type_),
+                    ("status", &condition.status),
+                    ("reason", &condition.reason),
+                ];
+                // A status that was written by hand must not spoil the scrape of all others.
+                if !labels.iter().any(|(_, value)| value.contains(['"', '\\', '\n'])) {
+                    family.encode_family(&labels)?.encode_gauge(&1_i64)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

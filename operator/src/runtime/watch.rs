@@ -1,0 +1,57 @@
+//! How every watch is opened, so that it is current again within 30 s of any trouble's end.
+//!
+//! In: an API and a selector. Out: its events. Absent: stores.
+
+use std::{
+    fmt::Debug,
+    time::{Duration, Instant},
+};
+
+use futures::Stream;
+use kube::{
+    Api, Resource,
+    runtime::{
+        WatchStreamExt,
+        utils::Backoff,
+        watcher::{self, Event},
+    },
+};
+use serde::de::DeserializeOwned;
+
+/// The API server ends a watch after this, and it is resumed without a list. One that is silent 5 s longer has a dead connection.
+const WATCH_SECONDS: u32 = 20;
+/// A page is in memory untrimmed, as text and as objects.
+const PAGE: u32 = 100;
+const SHORTEST_PAUSE: Duration = Duration::from_millis(200);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+pub fn config() -> watcher::Config {
+    watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
+}
+
+/// Never ends. After an error it pauses and goes on.
+pub fn events<K>(api: Api<K>, config: watcher::Config) -> impl Stream<Item = watcher::Result<Event<K>>> + Send
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    watcher::watcher(api, config).backoff(Pauses(None))
+}
+
+/// The last pause, and when it began.
+struct Pauses(Option<(Duration, Instant)>);
+
+impl Iterator for Pauses {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        let recent = self.0.filter(|(_, at)| at.elapsed() < LONGEST_PAUSE * 4);
+        let pause = recent.map_or(SHORTEST_PAUSE, |(last, _)| LONGEST_PAUSE.min(last * 2));
+        self.0 = Some((pause, Instant::now()));
+        Some(pause)
+    }
+}
+
+impl Backoff for Pauses {
+    /// Only time resets it: a list that fails also begins with an event, which counts as a success.
+    fn reset(&mut self) {}
+}

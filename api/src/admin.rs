@@ -5,6 +5,7 @@
 //! `POST /admin/members` [`NewMember`], `POST /admin/members/{id}/promote`, `POST /admin/members/{id}/replace` [`NewMember`],
 //! `DELETE /admin/members/{id}` → [`MembersChanged`], 200 when done, 202 while it goes on
 //! (a learner that was added catches up: always 202);
+//! `POST /admin/membership/rebuild` [`Rebuild`] → 204;
 //! `GET /admin/tenants` → `[TenantStatus]`; `GET|PUT|DELETE /admin/tenants/{name}`; `GET|PUT /admin/settings` [`Settings`] → [`SettingsStatus`];
 //! `POST /admin/leadership/transfer[?to=ID,ID]` → 204; `GET /admin/stats`, `GET /admin/metrics`.
 //! A write to a follower is forwarded to the leader. Reads of tenants are linearizable; `GET /admin/members` speaks of the answering member only.
@@ -213,6 +214,12 @@ pub struct MemberReport {
     pub leader: Option<MemberAddress>,
     /// The last log index on its disk.
     pub last_log_index: Option<u64>,
+    /// The term of that entry. A program that does not report it cannot [`Rebuild`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_log_term: Option<u64>,
+    /// The TLS files that new connections use. An older program does not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trust: Option<Trust>,
     /// The last applied log index.
     pub applied_index: Option<u64>,
     /// The last applied revision.
@@ -281,6 +288,41 @@ pub struct Initialize {
     pub bootstrap: u64,
     /// All voters.
     pub members: Vec<MemberAddress>,
+}
+
+/// The TLS files that a member has loaded, each as its SHA-256 in hex.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trust {
+    /// Of `ca.crt`.
+    pub bundle: String,
+    /// Of `tls.crt`.
+    pub certificate: String,
+}
+
+/// `POST /admin/membership/rebuild`: the receiver exits, and starts again under a new id as the only voter of a new group, with everything
+/// in its log. Answers 204 also when that is done already; 409 `conflict` while its group has a quorum.
+///
+/// The same JSON in the [fence file](Rebuild::fence_file) quarantines every other member of the old group when it starts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Rebuild {
+    /// Must be the receiver's cluster.
+    pub cluster_id: String,
+    /// Must be the receiver's id.
+    #[serde(with = "id_string")]
+    pub survivor: u64,
+    /// The first term of the new group: a multiple of [`Rebuild::TERM_STEP`] above the receiver's term.
+    pub term: u64,
+}
+
+impl Rebuild {
+    /// More elections than a group ever holds, so a term tells which side of a rebuild a member is on.
+    pub const TERM_STEP: u64 = 1_000_000_000;
+
+    /// The name of a shard's fence file in the members' TLS directory.
+    pub fn fence_file(shard: u32) -> String {
+        format!("fence-s{shard}.json")
+    }
 }
 
 /// `POST /admin/members`, and the successor of `POST /admin/members/{id}/replace`.

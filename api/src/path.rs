@@ -49,6 +49,8 @@ pub mod admin {
     pub const REPLACE: &str = "/admin/members/{id}/replace";
     /// Forms the group.
     pub const INITIALIZE: &str = "/admin/membership/initialize";
+    /// Makes a survivor the only voter of a new group.
+    pub const REBUILD: &str = "/admin/membership/rebuild";
     /// Hands leadership to another voter.
     pub const TRANSFER: &str = "/admin/leadership/transfer";
     /// Lets a quarantined member put its data aside.

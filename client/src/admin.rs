@@ -8,7 +8,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use kvfleet_api::{
     Code, Problem,
-    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Released, Settings, SettingsStatus},
+    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, Settings, SettingsStatus},
     path,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
@@ -160,6 +160,15 @@ impl AdminClient {
     /// [`Code::Conflict`] when the member is part of another formation.
     pub async fn initialize(&self, address: SocketAddr, formation: &Initialize) -> Result<(), Error> {
         let done = self.call::<IgnoredAny>(address, Method::POST, path::admin::INITIALIZE, Some(formation));
+        done.await.map(drop)
+    }
+
+    /// Makes this member the only voter of a new group; repeated for the same term it changes nothing.
+    ///
+    /// # Errors
+    /// [`Code::Conflict`] when it is another member, or its group has a quorum.
+    pub async fn rebuild(&self, address: SocketAddr, rebuild: &Rebuild) -> Result<(), Error> {
+        let done = self.call::<IgnoredAny>(address, Method::POST, path::admin::REBUILD, Some(rebuild));
         done.await.map(drop)
     }
 

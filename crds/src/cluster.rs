@@ -13,10 +13,12 @@ mod inherited;
 mod monitoring;
 mod network_policy;
 mod pods;
+mod rebuild;
 mod service;
 mod status;
 mod storage;
 mod tenancy;
+mod trust;
 mod tuning;
 
 use std::collections::BTreeMap;
@@ -31,10 +33,12 @@ pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use pods::{Resources, Spread};
+pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
+pub use trust::TrustStatus;
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};
@@ -262,6 +266,14 @@ pub struct KvClusterSpec {
     #[serde(default)]
     pub maintenance: Maintenance,
 
+    /// Rebuilds a shard whose quorum is permanently lost from its most advanced survivor. Acknowledged writes
+    /// that the survivor lacks are lost. Default: none.
+    ///
+    /// It is obeyed once, and only if it is set while `Available` is false. Left in the manifest it does
+    /// nothing. `status.shards[].rebuild` shows the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<Rebuild>,
+
     /// While true, this KvCluster and its namespace cannot be deleted. Default false.
     #[serde(default)]
     pub deletion_protection: bool,
@@ -309,6 +321,20 @@ pub(crate) fn object_rules() -> Rules {
     [
         memory_rule("requests"),
         memory_rule("limits"),
+        rules::at(
+            "spec.maintenance.hibernated",
+            rules::rule(
+                "self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated",
+                "maintenance.hibernated cannot be true with storage.engine memory, because the data would go with the pods: leave it out",
+            ),
+        ),
+        rules::at(
+            "spec.rebuild.shard",
+            rules::rule(
+                "!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards",
+                "rebuild.shard must be below shards: name the index of the shard that has lost its quorum",
+            ),
+        ),
         storage::no_shrinking(),
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",

@@ -53,6 +53,18 @@ impl Reason {
     pub const MEMBERS_UNREACHABLE: Self = Self("MembersUnreachable");
     /// Not Available: a shard has never been formed.
     pub const NOT_FORMED: Self = Self("NotFormed");
+    /// Not Available, and Progressing is false: `maintenance.hibernated` has stopped the members.
+    pub const HIBERNATED: Self = Self("Hibernated");
+    /// Progressing: the members are being stopped for `maintenance.hibernated`.
+    pub const HIBERNATING: Self = Self("Hibernating");
+    /// Progressing, and not Available yet: the members start after a hibernation.
+    pub const WAKING: Self = Self("Waking");
+    /// Progressing: the certificate authority is being replaced.
+    pub const ROTATING_TRUST: Self = Self("RotatingTrust");
+    /// Progressing: `spec.rebuild` is being carried out.
+    pub const REBUILDING: Self = Self("Rebuilding");
+    /// Degraded: `spec.rebuild` is not carried out, and the message says why.
+    pub const REBUILD_REFUSED: Self = Self("RebuildRefused");
     /// Progressing: the Raft group is being made.
     pub const FORMING: Self = Self("Forming");
     /// Progressing: members are being added or removed.

@@ -18,7 +18,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::name::name_in;
 
 /// Clocks of members may be behind ours.
-const BACKDATED: Duration = Duration::from_secs(3_600);
+pub(crate) const BACKDATED: Duration = Duration::from_secs(3_600);
 
 /// Why a certificate could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -157,7 +157,7 @@ impl Authority {
     }
 }
 
-fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {
+pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     Some(read(&certificate))

@@ -8,6 +8,7 @@
 //! moves and an address lies, so no peer is believed because of where it answers.
 
 mod authority;
+mod certificate;
 mod cluster_id;
 mod name;
 mod tls;
@@ -15,6 +16,7 @@ mod token;
 mod verifier;
 
 pub use authority::{Authority, IssueError, Pair};
+pub use certificate::{Certificate, fingerprint};
 pub use cluster_id::{ClusterId, ClusterIdError};
 pub use name::{Identity, IdentityError, Role};
 pub use tls::{MaterialError, TlsMaterial};

@@ -12,6 +12,7 @@ mod member;
 mod members;
 mod membership;
 mod quarantined;
+mod rebuild;
 mod router;
 mod server;
 mod settings;

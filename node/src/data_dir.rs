@@ -9,6 +9,7 @@
 //!          /members.json     the group's members as last known: whom to ask when the rest cannot be read
 //!          /epoch.json       the highest epoch that an operator has shown
 //!          /quarantine.json  why the member must not take part any more
+//!          /rebuild.json     a rebuild that the next start carries out
 //!          /aside.json       a replacement under way
 //!          /damaged-<s>/     what a member was before it was replaced (s: Unix seconds); only the newest is kept
 //!          /removed-<s>/     what it was before it was removed from its group
@@ -25,6 +26,7 @@ mod lock;
 mod members;
 mod put_aside;
 mod quarantine;
+mod rebuild;
 
 use std::path::{Path, PathBuf};
 
@@ -35,6 +37,7 @@ pub use lock::{Lock, acquire};
 pub use members::{known_members, remember_members, was_member};
 pub use put_aside::{Cause, Successor, put_aside};
 pub use quarantine::quarantine;
+pub use rebuild::RebuildOrder;
 
 use kvfleet_identity::ClusterId;
 
@@ -74,6 +77,7 @@ impl DataDir {
         for part in ["raft", "sm"] {
             durable::create_directory(&path.join(part))?;
         }
+        let identity = rebuild::take_new_id(&path, identity)?;
         Ok(DataDir { path, identity, lock })
     }
 

@@ -27,6 +27,7 @@ mod plain_ports;
 mod ports;
 mod process;
 mod quarantined;
+mod rebuild;
 mod removed;
 mod running;
 mod signals;

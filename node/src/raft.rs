@@ -39,6 +39,7 @@ pub use logged_entry::Logged;
 pub use membership::{
     ask_group::{AskGroupError, join, release},
     join::Gatekeeper,
+    rebuild::force_single_voter,
 };
 pub use read::point::ReadPoint;
 pub use settings::GroupSettings;

@@ -10,7 +10,8 @@ use std::{
     time::SystemTime,
 };
 
-use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial};
+use kvfleet_api::admin::Trust;
+use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial, fingerprint};
 use rustls::{ClientConfig, ServerConfig};
 
 /// What a TLS directory holds.
@@ -58,6 +59,7 @@ struct Configurations {
     client: Arc<ClientConfig>,
     peer: Arc<ServerConfig>,
     admin: Arc<ServerConfig>,
+    trust: Trust,
 }
 
 impl TlsDirectory {
@@ -91,6 +93,11 @@ impl TlsDirectory {
     /// certificate of the connection tells which.
     pub fn admin_port(&self) -> Arc<ServerConfig> {
         self.newest().admin
+    }
+
+    /// The files that the next connection uses: a rotation waits for this.
+    pub fn trust(&self) -> Trust {
+        self.newest().trust
     }
 
     fn newest(&self) -> Configurations {
@@ -131,12 +138,17 @@ impl Configurations {
             directory: directory.to_owned(),
             source,
         };
-        let material = TlsMaterial::from_pem(&authority?, &certificate?, &key?).map_err(unusable)?;
+        let (authority, certificate) = (authority?, certificate?);
+        let material = TlsMaterial::from_pem(&authority, &certificate, &key?).map_err(unusable)?;
         let port = |roles: &[Role]| material.server(cluster, roles).map(Arc::new).map_err(unusable);
         Ok(Configurations {
             client: Arc::new(material.client(cluster).map_err(unusable)?),
             peer: port(&[Role::Member])?,
             admin: port(&[Role::Operator, Role::Member])?,
+            trust: Trust {
+                bundle: fingerprint(&authority),
+                certificate: fingerprint(&certificate),
+            },
         })
     }
 }

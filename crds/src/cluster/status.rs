@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{rebuild::RebuildStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
 /// What the operator has observed of the cluster. It holds no figure that moves with traffic.
@@ -43,6 +44,10 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
 
+    /// The certificates of the peer and admin ports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust: Option<TrustStatus>,
+
     /// The size of the smallest volume of the first shard. `storage.size` can be set back to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Quantity>,
@@ -72,6 +77,10 @@ pub struct ShardStatus {
     /// The id of the member that forms the group: a decimal number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap_id: Option<String>,
+
+    /// What became of `spec.rebuild`. Absent without that field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<RebuildStatus>,
 
     /// The pod that leads the group. Absent while none is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]

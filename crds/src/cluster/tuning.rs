@@ -188,6 +188,18 @@ pub struct Maintenance {
     /// destroyed. One exception: the KvCluster still gives up volumes that must stay (`whenDeleted: Retain`).
     pub paused: bool,
 
+    /// While true, all members are stopped and their volumes are kept. Default false.
+    ///
+    /// Each member flushes its data before it exits. Set it to false and the same group starts again. Not
+    /// with `storage.engine: memory`.
+    pub hibernated: bool,
+
+    /// A moment: a certificate authority that was made before it is replaced, without a restart.
+    ///
+    /// One that is still to come asks for nothing until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_rotated_at: Option<Time>,
+
     /// While true, the feature level does not rise, so that you can go back to the older program. Default
     /// false.
     ///

@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use kvfleet_api::admin::LevelRange;
 use prometheus_client::registry::Registry;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     data_dir::{DataDir, Identity},
@@ -12,6 +12,7 @@ use crate::{
     log::Wal,
     raft::Group,
     state::Views,
+    tls::TlsDirectory,
 };
 
 /// What the admin port speaks of. Cheap to clone.
@@ -23,6 +24,10 @@ pub struct Member {
     pub views: Views,
     /// The log.
     pub log: Wal,
+    /// Its certificates.
+    pub tls: TlsDirectory,
+    /// Notified when a rebuild is on disk: the process ends, and the next start carries it out.
+    pub rebuild_ordered: Arc<Notify>,
     /// Who it is.
     pub identity: Identity,
     /// Its name.

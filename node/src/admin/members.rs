@@ -22,6 +22,8 @@ pub(super) async fn report(State(member): State<Member>) -> Json<MemberReport> {
         term: status.term,
         leader: status.leader,
         last_log_index: status.last_log_index,
+        last_log_term: member.log.last().map(|last| last.term),
+        trust: Some(member.tls.trust()),
         applied_index: view.applied().map(|applied| applied.index),
         applied_revision: view.revision(),
         members: member.group.standings(),

@@ -34,6 +34,7 @@ use crate::{
     data_dir::FORMAT,
     metrics,
     problem::{self, Failure},
+    tls::TlsDirectory,
 };
 
 /// Where the outcome of a release goes: the new member's id, or why there is none.
@@ -50,6 +51,8 @@ pub struct Quarantined {
     pub member: Option<u64>,
     /// Its name.
     pub name: Arc<str>,
+    /// Its certificates.
+    pub tls: TlsDirectory,
     /// The feature levels that its program knows.
     pub supported_levels: LevelRange,
     /// Why it takes no part.
@@ -95,6 +98,8 @@ async fn report(State(member): State<Quarantined>) -> Json<MemberReport> {
         term: 0,
         leader: None,
         last_log_index: None,
+        last_log_term: None,
+        trust: Some(member.tls.trust()),
         applied_index: None,
         applied_revision: 0,
         members: Vec::new(),

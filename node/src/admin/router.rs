@@ -15,7 +15,7 @@ use super::{
     epoch::{self, Epoch},
     failure, formation,
     member::Member,
-    members, membership, settings, stats, tenants,
+    members, membership, rebuild, settings, stats, tenants,
 };
 use crate::{
     metrics,
@@ -34,6 +34,7 @@ pub fn router(member: Member) -> Router {
         .route(path::PROMOTE, post(membership::promote))
         .route(path::REPLACE, post(membership::replace))
         .route(path::INITIALIZE, post(formation::initialize))
+        .route(path::REBUILD, post(rebuild::order))
         .route(path::TRANSFER, post(formation::transfer))
         .route(path::RELEASE, post(refuse_release))
         .route(path::TENANTS, get(tenants::list))

@@ -22,7 +22,15 @@ use super::{
 };
 
 /// What makes up a member. `identity.json` last: as long as it is there, the rest is still known to be a member's.
-const PARTS: [&str; 6] = ["quarantine.json", "members.json", "history", "raft", "sm", "identity.json"];
+const PARTS: [&str; 7] = [
+    "rebuild.json",
+    "quarantine.json",
+    "members.json",
+    "history",
+    "raft",
+    "sm",
+    "identity.json",
+];
 
 /// Why a member's data is put aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

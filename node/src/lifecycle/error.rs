@@ -60,6 +60,9 @@ pub enum LifecycleError {
     /// Log and state machine do not fit together: something is gone.
     #[error("log and state machine do not fit together: {0}")]
     Incomplete(String),
+    /// The fence file says that the member's group has been replaced.
+    #[error("its group was rebuilt without it at term {0}, so its data is that of the old group")]
+    Superseded(u64),
     /// The peer port cannot be opened.
     #[error(transparent)]
     Peer(#[from] TransportError),
@@ -88,6 +91,7 @@ impl LifecycleError {
             LifecycleError::Log(error) => matches!(error, OpenError::Damaged { .. }),
             LifecycleError::Store(error) => error.is_damage(),
             LifecycleError::StorePanic(_) | LifecycleError::Incomplete(_) | LifecycleError::Raft(StartError::Behind { .. }) => true,
+            LifecycleError::Superseded(_) => true,
             _ => false,
         }
     }

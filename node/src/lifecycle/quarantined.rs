@@ -79,6 +79,7 @@ pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &
         cluster: place.cluster,
         shard: process.config.shard,
         member: place.member,
+        tls: place.tls.clone(),
         name: process.config.name.as_str().into(),
         supported_levels: process.config.levels.range(),
         reason: reason.as_str().into(),

@@ -28,6 +28,7 @@ pub(super) async fn wait(open: &Open<'_>, level: &Level, signals: &Signals) -> R
     let configured = open.process.config.logging.level;
     tokio::select! {
         () = signals.end() => Ok(Left::Asked),
+        () = open.member.rebuild_ordered.notified() => Ok(Left::Asked),
         () = removed::known(open) => Ok(Left::Removed),
         error = open.failed() => Err(error),
         () = follow_settings(&open.member.views, level, configured) => Err(LifecycleError::Failed("the state machine has stopped".to_owned())),

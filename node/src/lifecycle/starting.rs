@@ -17,7 +17,7 @@ use super::{
     open::Open,
     process::Process,
     quarantined::Quarantined,
-    stores,
+    rebuild, stores,
     temporary::Temporary,
     used::Used,
     write_back,
@@ -82,7 +82,6 @@ async fn open_locked(
     let stores = stores::open(&data_dir, config.levels.highest, cluster.is_some(), config.history).await?;
     let (log, views, feeds, flushes) = (stores.log, stores.views, stores.feeds, stores.flushes);
 
-    let transport = process.transport(identity.cluster, identity.member, &tls).await?;
     let itself = MemberAddress {
         id: identity.member,
         name: config.name.clone(),
@@ -93,6 +92,9 @@ async fn open_locked(
         },
         voter: true,
     };
+    rebuild::carry_out(&data_dir, &log, &views, &itself).await?;
+    rebuild::check_fence(&tls_dir, &data_dir, &log)?;
+    let transport = process.transport(identity.cluster, identity.member, &tls).await?;
     let settings = GroupSettings {
         cluster_id: identity.cluster,
         shard,
@@ -115,6 +117,8 @@ async fn open_locked(
         group: group.clone(),
         views: views.clone(),
         log,
+        tls: tls.clone(),
+        rebuild_ordered: Arc::default(),
         identity,
         name: config.name.as_str().into(),
         data_dir: Arc::new(data_dir.path().to_owned()),

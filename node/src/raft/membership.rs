@@ -12,6 +12,7 @@ mod check;
 pub(super) mod finish;
 pub(super) mod form;
 pub(super) mod join;
+pub(super) mod rebuild;
 pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod report;

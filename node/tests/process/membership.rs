@@ -205,3 +205,73 @@ fn a_group_of_processes_grows_is_repaired_and_shrinks() {
         assert_eq!(found.expect("an answer").text(), *key);
     }
 }
+
+impl Fleet {
+    fn take_in(&self, leader: usize, seat: usize) {
+        let id = self.blank(seat);
+        self.until_done(leader, "POST", "/admin/members", Some(&self.new_member(seat, &id)));
+        self.until_done(leader, "POST", &format!("/admin/members/{id}/promote"), None);
+        self.wait_ready(seat);
+    }
+
+    fn kill(&mut self, seat: usize) {
+        self.seats[seat].take().expect("it runs").kill();
+    }
+
+    /// The status of the first answer that is no 5xx.
+    fn key(&self, seat: usize, method: &str, key: &str) -> u16 {
+        let body: &[u8] = if method == "PUT" { b"v" } else { b"" };
+        eventually("an answer about a key", || {
+            let answer = self.acme.ask(self.address(seat, 0), method, &format!("keys/{key}"), &[], body);
+            answer.ok().map(|answer| answer.status).filter(|status| *status < 500)
+        })
+    }
+}
+
+#[test]
+fn a_group_is_rebuilt_from_a_survivor_and_the_old_majority_is_fenced() {
+    let mut fleet = Fleet::of_one();
+    for seat in [1, 2] {
+        fleet.start(seat);
+        fleet.take_in(0, seat);
+    }
+    assert!(fleet.key(0, "PUT", "before") < 300);
+    assert_eq!(fleet.key(2, "GET", "before"), 200);
+    let old_id = fleet.id(2);
+    let order = json!({"clusterId": fleet.cluster, "survivor": old_id, "term": 1_000_000_000});
+    let rebuild = |fleet: &Fleet| fleet.call(2, "POST", "/admin/membership/rebuild", Some(&order)).expect("an answer");
+    rebuild(&fleet).assert_refused(409, "conflict");
+
+    fleet.kill(0);
+    fleet.kill(1);
+    std::fs::write(fleet.path("certs/fence-s0.json"), order.to_string()).expect("written");
+    // The fence spares the survivor.
+    fleet.kill(2);
+    fleet.start(2);
+    eventually("the admin port", || fleet.call(2, "GET", "/admin/members", None).ok());
+    assert_eq!(rebuild(&fleet).status, 204);
+    assert!(fleet.seats[2].take().expect("it ran").wait().success());
+    let left = std::fs::read(fleet.path("m2/rebuild.json")).expect("the order");
+    fleet.start(2);
+    assert!(fleet.key(2, "PUT", "after") < 300);
+    assert_ne!(fleet.id(2), old_id, "frames of the old group must not reach it");
+    assert_eq!(rebuild(&fleet).status, 204, "repeated");
+    fleet.kill(2);
+
+    // A majority of the old group returns while the new one cannot be asked.
+    for seat in [0, 1] {
+        fleet.start(seat);
+        let report = eventually("the admin port", || fleet.call(seat, "GET", "/admin/members", None).ok()).json();
+        assert_eq!(report["state"], "Quarantined", "{report}");
+    }
+    // As after a crash before the order was removed.
+    std::fs::write(fleet.path("m2/rebuild.json"), left).expect("written");
+    fleet.start(2);
+    fleet.wait_ready(2);
+    fleet.until_done(1, "POST", "/admin/release", None);
+    fleet.take_in(2, 1);
+    // The fence spares members of the new group.
+    fleet.kill(1);
+    fleet.start(1);
+    assert_eq!((fleet.key(1, "GET", "before"), fleet.key(1, "GET", "after")), (200, 200));
+}

@@ -116,6 +116,8 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
         term: 4,
         leader: Some(address(0)),
         last_log_index: Some(1),
+        last_log_term: Some(4),
+        trust: None,
         applied_index: Some(1),
         applied_revision: 1,
         members: (0..3)

@@ -73,6 +73,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
+        trust: previous.trust.clone(),
         volume_size: None,
         shards: vec![ShardStatus {
             index: observed.shard,
@@ -81,6 +82,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             conditions: Vec::new(),
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
+            rebuild: old_shard.and_then(|shard| shard.rebuild.clone()),
             primary: leader.map(|(member, _)| member.pod.clone()).or(last),
             term: match leader {
                 Some((_, term)) => Some(term),

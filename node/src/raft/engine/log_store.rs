@@ -60,7 +60,7 @@ impl LogStore {
     }
 
     /// Waits for a write. openraft calls these rarely (votes, truncation), so each waits for its own `fdatasync`.
-    async fn written(&self, write: impl FnOnce(&Wal, log::Done)) -> io::Result<()> {
+    pub(crate) async fn written(&self, write: impl FnOnce(&Wal, log::Done)) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         // A waiter that has gone needs no answer.
         write(&self.wal, Box::new(move |outcome| drop(done.send(outcome))));

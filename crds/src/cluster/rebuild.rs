@@ -1,0 +1,68 @@
+//! The request to rebuild a group that has lost its quorum, and what became of it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A request to rebuild one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Rebuild {
+    /// The shard that has lost its quorum. Default 0.
+    #[serde(default)]
+    pub shard: u32,
+
+    /// The pods that still hold data. All must answer; the one with the most advanced log is kept.
+    #[schemars(length(min = 1, max = 7), inner(length(min = 1, max = 63)))]
+    pub survivors: Vec<String>,
+
+    /// The value of `status.clusterId`. It confirms that writes which no survivor has are given up.
+    #[schemars(length(min = 1, max = 64))]
+    pub acknowledge_data_loss: String,
+}
+
+/// What became of a request to rebuild.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RebuildStatus {
+    /// The request that this is about.
+    pub request: Rebuild,
+
+    /// Accepted, Fencing, Rebuilding, Completed; or Refused or Ignored.
+    pub phase: RebuildPhase,
+
+    /// What is happening, or why nothing is.
+    pub message: String,
+
+    /// The member that the group is rebuilt from. Absent until it is chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<RebuildSource>,
+}
+
+/// The member that a group is rebuilt from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RebuildSource {
+    /// Its pod.
+    pub pod: String,
+    /// Its id in the old group: a decimal number.
+    pub id: String,
+    /// The first Raft term of the new group.
+    pub term: u64,
+}
+
+/// How far a rebuild is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum RebuildPhase {
+    /// The request was made during a loss of quorum. Nothing has been changed yet.
+    Accepted,
+    /// The survivor is chosen, and the other members are being shut out.
+    Fencing,
+    /// The survivor is being told to start the new group.
+    Rebuilding,
+    /// The new group runs.
+    Completed,
+    /// The request is wrong, or there is a quorum. It is never carried out.
+    Refused,
+    /// The request was in the manifest when the KvCluster was created. It is never carried out.
+    Ignored,
+}

@@ -1,0 +1,51 @@
+//! A change of the voters without a quorum, as etcd's `--force-new-cluster`. In: the log of a member whose Raft does not run. Out: the same
+//! log with one more entry. Entries that were not known to be committed are kept: the lost leader may have acknowledged them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
+
+use kvfleet_api::admin::MemberAddress;
+
+use crate::{
+    log::{Entry, LogId, Vote, Wal},
+    raft::engine::{
+        encoding::encode_payload,
+        log_store::LogStore,
+        types::{Member, Membership, Payload},
+    },
+};
+
+/// Makes `itself` the only voter, from `term` on. Repeated for the same term it changes nothing.
+///
+/// # Errors
+/// When the log cannot be written.
+pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, itself: &MemberAddress, term: u64) -> io::Result<()> {
+    let log = LogStore::new(wal.clone());
+    // After a crash behind a snapshot the state is ahead of the log, and an entry below it would never be applied.
+    if let Some(applied) = applied.filter(|applied| wal.last().is_none_or(|last| last.index < applied.index)) {
+        log.written(|wal, done| wal.purge_through(applied, done)).await?;
+    }
+    let Some(last) = wal.last().filter(|last| last.term < term) else {
+        return Ok(());
+    };
+    let members = BTreeMap::from([(itself.id, Member::from(itself))]);
+    let alone = Membership::new(vec![BTreeSet::from([itself.id])], members).map_err(io::Error::other)?;
+    let vote = Vote {
+        term,
+        voted_for: Some(itself.id),
+        committed: false,
+    };
+    let entry = Entry {
+        id: LogId {
+            term,
+            leader: 0,
+            index: last.index + 1,
+        },
+        payload: encode_payload(&Payload::Membership(alone)),
+    };
+    // The vote first: no entry may be of a term above it.
+    log.written(|wal, done| wal.save_vote(vote, done)).await?;
+    log.written(|wal, done| wal.append(vec![entry], done)).await
+}

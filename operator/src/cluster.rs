@@ -5,6 +5,7 @@
 //! no operator, and finalizers: a KvCluster goes by owner references.
 
 mod apply;
+mod decide;
 mod execute;
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -17,6 +18,7 @@ mod shard;
 mod shards;
 mod status;
 mod validate;
+mod window;
 
 use std::{sync::Arc, time::Duration};
 

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::rollout::Rollout;
 use super::{rebuild::RebuildStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
@@ -110,6 +111,14 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+
+    /// How many pods the StatefulSet has while the members run. A set that is scaled by hand is put back to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pods: Option<u32>,
+
+    /// The last good pod template, and how far a rolling restart has come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
 
     /// The members, by pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::rollout::Window;
 use crate::{duration::Duration, quantity::Quantity, rules};
 
 /// Timing and batching of the replication between members.
@@ -212,4 +213,10 @@ pub struct Maintenance {
     /// One that is still to come asks for nothing until then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarted_at: Option<Time>,
+
+    /// When members may be restarted. Default: at any time.
+    ///
+    /// It delays rollouts, never scaling or the replacement of a lost member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window: Option<Window>,
 }

@@ -5,8 +5,8 @@
 
 pub mod objects;
 pub mod options;
-pub mod remake;
 pub mod secrets;
+mod steps;
 
 use std::time::{Duration, Instant};
 
@@ -15,12 +15,12 @@ use kvfleet_crds::cluster::Formation;
 
 use self::secrets::Origin;
 use super::{
-    execute::{claims::let_go, execute, settings},
+    execute::{claims::let_go, settings},
     notes::Notes,
     objects::Objects,
     observe::{Observed, pods::has_members},
     outcome::Outcome,
-    plan::{Step, evidence::Evidence, plan},
+    plan::{evidence::Evidence, pass},
     validate::{Validated, offered_image},
 };
 use crate::{error::Error, runtime::context::Context};
@@ -42,54 +42,34 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
     outcome
 }
 
-async fn carry_out(context: &Context, observed: &Observed, objects: Objects, validated: Validated, notes: &mut Notes) -> Outcome {
+async fn carry_out(context: &Context, observed: &mut Observed, objects: Objects, validated: Validated, notes: &mut Notes) -> Outcome {
     let mut outcome = Outcome::default();
-    let step = plan(&Evidence::of(observed, &objects.spec_hash));
     let spec_hash = objects.spec_hash.clone();
-    let is_formed = observed.formation() == Formation::Formed;
     if observed.cluster.spec.maintenance.paused {
+        outcome.step = pass(&Evidence::of(observed, &objects.spec_hash)).pop();
         match Box::pin(compare(context, &validated, observed, notes, &objects)).await {
             Ok(differs) => outcome.differs = differs,
             Err(error) => outcome.trouble = Some(error),
         }
-        if is_formed {
+        if observed.formation() == Formation::Formed {
             outcome.settings = settings::compare(&validated, observed, &notes.settings).await.err();
         }
     } else {
-        let converged = Box::pin(converge(context, &validated, observed, notes, objects, &step)).await;
-        outcome.trouble = converged.err();
-        if is_formed {
-            outcome.settings = settings::ensure(&validated, observed, &mut notes.settings).await.err();
-        }
+        let origin = match has_members(observed) {
+            true => Origin::Running,
+            false => Origin::New,
+        };
+        let secrets = Box::pin(ensure_secrets(context, &validated, observed, notes, origin)).await;
+        outcome = Box::pin(steps::take(context, &validated, observed, notes, objects, secrets)).await;
+        tell_upgrade(context, &validated, observed, notes).await;
     }
     match Box::pin(options::ensure(context, &validated, observed, &spec_hash, &mut notes.options)).await {
         Ok(differs) if observed.cluster.spec.maintenance.paused => outcome.differs.extend(differs),
         Ok(_) => {}
         Err(error) => outcome.trouble = outcome.trouble.or(Some(error)),
     }
-    outcome.step = Some(step);
     outcome.validated = Some(validated);
     outcome
-}
-
-async fn converge(
-    context: &Context,
-    validated: &Validated,
-    observed: &Observed,
-    notes: &mut Notes,
-    objects: Objects,
-    step: &Step,
-) -> Result<(), Error> {
-    let origin = match has_members(observed) {
-        true => Origin::Running,
-        false => Origin::New,
-    };
-    ensure_secrets(context, validated, observed, notes, origin).await?;
-    let spec_hash = objects.spec_hash.clone();
-    Box::pin(objects::apply(context, validated, observed, objects)).await?;
-    remake::remake(context, observed, &spec_hash).await?;
-    tell_upgrade(context, validated, observed, notes).await;
-    execute(context, validated, observed, notes, step).await
 }
 
 /// What a pause lets through: certificates are renewed where there are members, and the rest is only looked at.

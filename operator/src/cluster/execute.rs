@@ -8,6 +8,7 @@ pub mod membership;
 pub mod pods;
 pub mod refusals;
 pub mod restart;
+pub mod set;
 pub mod settings;
 
 use kube::{ResourceExt, runtime::events::EventType};
@@ -45,9 +46,13 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             membership::execute(validated, observed, &mut notes.refusals, change).await
         }
         Step::Restart(restart) => {
-            mark_formed(context, validated, &observed.claims).await?;
-            restart::execute(context, observed, notes, restart).await
+            if observed.formation() == Formation::Formed {
+                mark_formed(context, validated, &observed.claims).await?;
+            }
+            restart::execute(context, observed, restart).await
         }
+        // `apply` has the built set, and keeps trouble with the settings apart.
+        Step::Set | Step::Settings => Ok(()),
         Step::Wait(_) => Ok(()),
         Step::FormationLost(message) => Err(Error::Halted {
             reason: Reason::FORMATION_LOST,

@@ -70,6 +70,8 @@ pub(super) fn observed(spec: &str) -> Observed {
         claims: Vec::new(),
         members: members.collect(),
         has_set: false,
+        set: None,
+        now: k8s_openapi::jiff::Timestamp::now(),
         admin: None,
         unread: None,
         restarting: None,

@@ -12,15 +12,12 @@ use kvfleet_crds::{KvCluster, KvClusterStatus};
 use super::{
     apply::options::Checked,
     execute::{refusals::Refusals, settings::Known},
-    observe::{Member, Observed, claims_to_come::ClaimsRead, obstacles::Watched},
+    observe::{Observed, claims_to_come::ClaimsRead, obstacles::Watched, seen_set::SeenSet},
     outcome::{GRACE, Outcome},
     shard::narrow,
     status::write::{Written, current},
 };
 use crate::error::Error;
-
-/// A restarted member that is not ready after this is missing like any other.
-const RESTART: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 pub struct Notes {
@@ -47,8 +44,8 @@ pub struct Notes {
     pub settings: Known,
     pub refusals: Refusals,
     pub options: Option<Checked>,
-    /// The pod that was restarted last, as it was, and when.
-    pub restarted: Option<(String, Option<String>, Instant)>,
+    /// The StatefulSet as it was read last.
+    pub set: Option<SeenSet>,
     /// Whether it was told that a newer image is there.
     pub upgrade_told: bool,
 }
@@ -74,15 +71,6 @@ impl Notes {
             member.lately = at.elapsed() < GRACE && member.is_pod_ready();
             self.heard.insert(member.pod.clone(), (uid, at));
         }
-    }
-
-    /// Whether the pod that was restarted last is still on its way: its successor is not ready, and may be for all that is known.
-    pub fn note_restart(&mut self, observed: &mut Observed) {
-        self.restarted = self.restarted.take().filter(|(pod, uid, at)| {
-            let is_back = |member: &Member| member.is_pod_ready() && member.seen.as_ref().is_some_and(|seen| seen.uid != *uid);
-            at.elapsed() < RESTART && !observed.members.iter().any(|member| member.pod == *pod && is_back(member))
-        });
-        observed.restarting = self.restarted.as_ref().map(|(pod, ..)| pod.clone());
     }
 
     /// For how long there has been trouble that is not merely waited for.

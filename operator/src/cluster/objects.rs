@@ -16,6 +16,7 @@ mod security;
 mod service_account;
 mod services;
 mod stateful_set;
+pub mod template;
 
 use k8s_openapi::api::{
     apps::v1::StatefulSet,

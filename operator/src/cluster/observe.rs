@@ -10,6 +10,7 @@ pub mod members;
 pub mod obstacles;
 pub mod pod_state;
 pub mod pods;
+pub mod seen_set;
 pub mod set;
 
 use std::{net::SocketAddr, sync::Arc};
@@ -44,6 +45,9 @@ pub struct Observed {
     /// How many pods there are to be as far as was decided before.
     pub size: u32,
     pub has_set: bool,
+    pub set: Option<seen_set::SeenSet>,
+    /// When it was seen. Decisions read no other clock.
+    pub now: Timestamp,
     /// The client for the members, once there are certificates.
     pub admin: Option<AdminClient>,
     /// What could not be read of the API server: nothing is decided without it, and status says so.

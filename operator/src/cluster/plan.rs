@@ -1,16 +1,19 @@
 //! What to do next about the Raft group: a pure function of what was seen.
 //!
-//! In: [`Evidence`]: what status, claims and members say. Out: one [`Step`]. A group is formed once in its life, so the step to form it is
+//! In: [`Evidence`]: what status, claims and members say. Out: a [`Step`], by `RULES`. A group is formed once in its life, so the step to form it is
 //! taken only when all three agree that it never was. The one exception is data in memory that every member has lost: there another group
 //! begins, of members that the first one never knew. Who belongs to a group that runs is decided in [`membership`], and who is restarted in
 //! [`restart`], when nothing else is to be done. Absent: clients.
 
+pub mod budget;
 pub mod evidence;
 #[cfg(test)]
 mod fixtures;
 pub mod group;
 pub mod membership;
+mod remake;
 pub mod restart;
+pub mod rollout;
 
 use kvfleet_crds::cluster::Formation;
 
@@ -24,6 +27,10 @@ use self::{
 pub enum Step {
     /// Nothing.
     Converged,
+    /// Write the StatefulSet.
+    Set,
+    /// Put the settings that travel through the log.
+    Settings,
     /// Nothing yet: for people, what is missing.
     Wait(String),
     /// Write down who founds the group and who is told to. Where status says that it was formed before, its data is lost, and that is told.
@@ -57,12 +64,62 @@ impl Step {
     }
 }
 
+/// A rule has a step, or leaves the turn to the next one.
+type Rule = fn(&Evidence) -> Option<Step>;
+
+/// In the order of their precedence. What the group gains by comes before what takes a member down.
+const RULES: &[Rule] = &[
+    |evidence| evidence.drift.settings.then_some(Step::Settings),
+    // Before any pod is deleted: it returns on what the set holds.
+    set,
+    |evidence| restart::remake(evidence).map(Step::Restart),
+    formation,
+    // From here on the group is formed, and a majority has its data.
+    |evidence| restart::revive(evidence).map(Step::Restart),
+    |evidence| members(evidence).map(Step::Change),
+    |evidence| restart::next(evidence).map(Step::Restart),
+    // Nothing waits for a person who is to clear the way for growth.
+    |evidence| membership::blocked(evidence).map(Step::Change),
+];
+
+/// The steps of one look. [`Step::Settings`] and [`Step::Set`] change nothing that later rules rest on; any other step is the last.
+pub fn pass(evidence: &Evidence) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for step in RULES.iter().filter_map(|rule| rule(evidence)).chain([Step::Converged]) {
+        let is_last = !matches!(step, Step::Settings | Step::Set);
+        steps.push(step);
+        if is_last {
+            break;
+        }
+    }
+    steps
+}
+
+/// The last step of a look.
+#[cfg(test)]
 pub fn plan(evidence: &Evidence) -> Step {
+    pass(evidence).pop().unwrap()
+}
+
+fn set(evidence: &Evidence) -> Option<Step> {
+    if evidence.set_going {
+        return Some(Step::Wait(
+            "the StatefulSet is being deleted, and is created again when it is gone".to_owned(),
+        ));
+    }
+    evidence.drift.set.then_some(Step::Set)
+}
+
+fn formation(evidence: &Evidence) -> Option<Step> {
     match evidence.formation {
-        Formation::Pending => pending(evidence),
-        Formation::Intended => intended(evidence),
+        Formation::Pending => Some(pending(evidence)),
+        Formation::Intended => Some(intended(evidence)),
         Formation::Formed => formed(evidence),
     }
+}
+
+fn members(evidence: &Evidence) -> Option<Change> {
+    membership::next(evidence, evidence.group.as_ref()?).filter(|change| !matches!(change.act, membership::Act::Halt(_)))
 }
 
 fn pending(evidence: &Evidence) -> Step {
@@ -163,9 +220,9 @@ fn begin_again(evidence: &Evidence) -> Step {
     Step::Renew(known)
 }
 
-fn formed(evidence: &Evidence) -> Step {
+fn formed(evidence: &Evidence) -> Option<Step> {
     if evidence.in_memory && evidence.is_all_blank() {
-        return begin_again(evidence);
+        return Some(begin_again(evidence));
     }
     let blank = evidence.blank();
     let lost: Vec<Founder> = blank
@@ -185,30 +242,19 @@ fn formed(evidence: &Evidence) -> Step {
         // Pods that went together come back one after the other. Whether anything is left is known when all have.
         let awaited = evidence.awaited();
         if evidence.in_memory && !awaited.is_empty() {
-            return Step::Wait(format!(
+            return Some(Step::Wait(format!(
                 "{} lost their data: waiting to hear from {}",
                 pods(&lost),
                 awaited.join(", ")
-            ));
+            )));
         }
-        return Step::FormationLost(format!(
+        return Some(Step::FormationLost(format!(
             "{} lost their data, which leaves no majority: {}",
             pods(&lost),
             evidence.remedy()
-        ));
+        )));
     }
-    let change = match &evidence.group {
-        Some(group) => membership::next(evidence, group),
-        None => membership::blocked(evidence),
-    };
-    match change {
-        Some(change) if !matches!(change.act, membership::Act::Halt(_)) => Step::Change(change),
-        // Nothing waits for a person who is to clear the way for growth.
-        halted => match restart::next(evidence) {
-            Some(restart) => Step::Restart(restart),
-            None => halted.map_or(Step::Converged, Step::Change),
-        },
-    }
+    None
 }
 
 fn pods(members: &[Founder]) -> String {

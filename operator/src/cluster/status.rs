@@ -91,6 +91,8 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             level,
             supported_level,
             image: running_image(observed),
+            pods: old_shard.and_then(|shard| shard.pods),
+            rollout: old_shard.and_then(|shard| shard.rollout.clone()),
             members,
         }],
         tenants: match leader.and_then(|(member, _)| member.report.as_ref()) {

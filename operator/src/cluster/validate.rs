@@ -17,6 +17,7 @@ use kvfleet_crds::{
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size};
+use super::window::Window;
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -94,6 +95,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     // Parsed for the check alone: the members read the text.
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
+    spec.maintenance.window.as_ref().map(Window::parse).transpose()?;
     let (image, image_pull_policy) = image(observed, config);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),

@@ -15,37 +15,41 @@ use crate::{
     },
 };
 
-/// Applies everything, then removes what no pod uses any longer.
+/// Applies what pods need, and what guards them. The StatefulSet follows as a step of the plan, and then [`publish`].
 ///
 /// # Errors
 /// The first refusal; what comes after it is left for the next time.
-pub async fn apply(context: &Context, validated: &Validated, observed: &Observed, objects: Objects) -> Result<(), Error> {
+pub async fn apply(context: &Context, objects: &Objects) -> Result<(), Error> {
     let Objects {
         service_account,
         config_map,
         peers_service,
-        client_service,
-        primary_service,
+        client_service: _,
+        primary_service: _,
         network_policy,
         disruption_budget,
-        stateful_set,
+        stateful_set: _,
         spec_hash: _,
     } = objects;
-    let config_name = config_map.metadata.name.clone().unwrap_or_default();
-    // What pods need comes before the pods, and what guards them too.
     if let Some(service_account) = service_account {
-        apply_object(context, service_account).await?;
+        apply_object(context, service_account.clone()).await?;
     }
-    apply_object(context, config_map).await?;
+    apply_object(context, config_map.clone()).await?;
     if let Some(network_policy) = network_policy {
-        apply_object(context, network_policy).await?;
+        apply_object(context, network_policy.clone()).await?;
     }
-    apply_object(context, disruption_budget).await?;
-    apply_object(context, peers_service).await?;
-    apply_object(context, stateful_set).await?;
-    apply_object(context, client_service).await?;
-    apply_object(context, primary_service).await?;
-    prune(context, validated, observed, &config_name).await
+    apply_object(context, disruption_budget.clone()).await?;
+    apply_object(context, peers_service.clone()).await?;
+    Ok(())
+}
+
+/// Applies what leads to the pods. It comes last: a load balancer that is refused keeps no member from running or being replaced.
+///
+/// # Errors
+/// The first refusal.
+pub async fn publish(context: &Context, objects: &Objects) -> Result<(), Error> {
+    apply_object(context, objects.client_service.clone()).await?;
+    apply_object(context, objects.primary_service.clone()).await
 }
 
 /// The objects that are not as wanted, each as `Kind name`. Nothing is written.
@@ -81,7 +85,7 @@ pub async fn differing(context: &Context, objects: &Objects) -> Result<Vec<Strin
 }
 
 /// Files of earlier specs go when the last pod that was made from them has gone.
-async fn prune(context: &Context, validated: &Validated, observed: &Observed, current: &str) -> Result<(), Error> {
+pub(super) async fn prune(context: &Context, validated: &Validated, observed: &Observed, current: &str) -> Result<(), Error> {
     let pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
     let used: Vec<&String> = pods.flat_map(|pod| &pod.config_maps).collect();
     let api: Api<ConfigMap> = Api::namespaced(context.client.clone(), &validated.namespace);

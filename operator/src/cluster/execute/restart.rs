@@ -3,12 +3,9 @@
 //! In: a [`Restart`] of the plan. Out: the pod's eviction, which Kubernetes refuses while a drain takes another member away. Absent: the
 //! decision.
 
-use std::time::Instant;
-
 use super::pods::{evict, make_again};
 use crate::{
     cluster::{
-        notes::Notes,
         observe::Observed,
         plan::restart::{Act, Restart},
     },
@@ -20,27 +17,33 @@ use crate::{
 ///
 /// # Errors
 /// [`Error::Waits`]; [`Error::Kubernetes`].
-pub async fn execute(context: &Context, observed: &Observed, notes: &mut Notes, restart: &Restart) -> Result<(), Error> {
-    let (Act::Evict(pod) | Act::Delete(pod)) = &restart.act else {
-        return Ok(());
-    };
-    let Some(member) = observed.members.iter().find(|member| member.pod == *pod) else {
-        return Ok(());
-    };
+pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) -> Result<(), Error> {
     let namespace = observed.namespace();
-    match &restart.act {
-        Act::Evict(_) => evict(context, &namespace, member).await?,
-        _ => {
-            make_again(
-                context,
-                &namespace,
-                member,
-                "its process ends again and again under an earlier spec",
-            )
-            .await?
+    for member in &observed.members {
+        match &restart.act {
+            Act::HandOver(pod) if *pod == member.pod => hand_over(observed, pod).await?,
+            Act::Evict(pod) if *pod == member.pod => evict(context, &namespace, member).await?,
+            Act::Delete(pod) if *pod == member.pod => make_again(context, &namespace, member, "it is down under an earlier spec").await?,
+            Act::Remake(pods) if pods.contains(&member.pod) => make_again(context, &namespace, member, "it did not come up").await?,
+            _ => {}
         }
     }
-    let uid = member.seen.as_ref().and_then(|seen| seen.uid.clone());
-    notes.restarted = Some((pod.clone(), uid, Instant::now()));
+    Ok(())
+}
+
+/// Asks the primary in this pod to let another member lead.
+///
+/// # Errors
+/// [`Error::Waits`]; [`Error::Member`].
+pub async fn hand_over(observed: &Observed, pod: &str) -> Result<(), Error> {
+    let member = observed.members.iter().find(|member| member.pod == pod);
+    let (Some(admin), Some(address)) = (&observed.admin, member.and_then(|member| member.seen.as_ref()?.address)) else {
+        return Err(Error::Waits(format!("{pod} is to hand over its leadership and has no address")));
+    };
+    admin
+        .transfer_leadership(address)
+        .await
+        .map_err(Error::member(format!("hand over the leadership of {pod}")))?;
+    tracing::info!(namespace = observed.namespace(), pod, "the primary has handed over");
     Ok(())
 }

@@ -15,16 +15,17 @@ use crate::{
 /// The settings put last, and the revision they took.
 pub type Known = Option<(Settings, u64)>;
 
-/// Puts the settings where they differ.
+/// Whether the group is not known to have them.
+pub fn differ(validated: &Validated, known: &Known) -> bool {
+    !known.as_ref().is_some_and(|(put, _)| same(put, &validated.settings))
+}
+
+/// Whether those that were put last have reached every member.
 ///
 /// # Errors
-/// [`Error::Waits`] while not every member has them; [`Error::Member`].
-pub async fn ensure(validated: &Validated, observed: &Observed, known: &mut Known) -> Result<(), Error> {
-    let wanted = &validated.settings;
-    let revision = match known {
-        Some((put, revision)) if same(put, wanted) => *revision,
-        _ => put(validated, observed, known).await?,
-    };
+/// [`Error::Waits`] while they have not.
+pub fn in_force(observed: &Observed, known: &Known) -> Result<(), Error> {
+    let revision = known.as_ref().map_or(0, |(_, revision)| *revision);
     let behind = observed.members.iter().filter(|member| {
         let report = member.report.as_ref();
         // A learner answers no client, and a blank member has nothing.
@@ -61,7 +62,11 @@ pub async fn compare(validated: &Validated, observed: &Observed, known: &Known) 
     }
 }
 
-async fn put(validated: &Validated, observed: &Observed, known: &mut Known) -> Result<u64, Error> {
+/// Puts them, unless the group has them.
+///
+/// # Errors
+/// [`Error::Waits`]; [`Error::Member`].
+pub async fn put(validated: &Validated, observed: &Observed, known: &mut Known) -> Result<(), Error> {
     let address = primary(observed).and_then(|(member, _)| member.seen.as_ref()?.address);
     let (Some(admin), Some(address)) = (&observed.admin, address) else {
         return Err(Error::Waits("the settings wait for a primary".to_owned()));
@@ -80,7 +85,7 @@ async fn put(validated: &Validated, observed: &Observed, known: &mut Known) -> R
     };
     // What is in force: a group of an earlier feature level takes some settings only once it has been raised, and then they are put again.
     *known = Some((status.settings, status.revision));
-    Ok(status.revision)
+    Ok(())
 }
 
 /// Whether both say the same, whichever generation they are of.

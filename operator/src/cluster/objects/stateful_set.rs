@@ -15,16 +15,13 @@ use k8s_openapi::{
 use kvfleet_crds::names::{ClusterNames, LABEL_CLUSTER_ID, labelled};
 
 use super::metadata::{matching, metadata};
-use crate::cluster::observe::set::ANNOTATION_MEMBERS;
 use crate::cluster::validate::Validated;
 
 pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> StatefulSet {
     let names = &validated.names;
     let keep = || Some("Retain".to_owned());
     let has_volumes = !validated.spec.storage.is_in_memory();
-    let mut metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
-    let annotations = metadata.annotations.get_or_insert_default();
-    annotations.insert(ANNOTATION_MEMBERS.to_owned(), validated.members.to_string());
+    let metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {

@@ -6,15 +6,11 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
-use super::{
-    Member, Observed, claims, claims_to_come,
-    members::ask,
-    pods::see,
-    set::{self, ANNOTATION_MEMBERS},
-};
+use super::{Member, Observed, claims, claims_to_come, members::ask, pods::see, seen_set, set};
 use crate::{
     cluster::{
         notes::Notes,
@@ -36,9 +32,10 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         true => Vec::new(),
         false => claims::named(&names, context.caches.claims(&key)),
     };
-    let stateful_set = context.caches.stateful_set(&(namespace.clone(), names.stateful_set(names.shard())));
-    let annotation = |name: &str| stateful_set.as_ref()?.metadata.annotations.as_ref()?.get(name).cloned();
-    let set_size = annotation(ANNOTATION_MEMBERS).and_then(|text| set::told(&text));
+    let set_key = (namespace.clone(), names.stateful_set(names.shard()));
+    let stateful_set = context.caches.stateful_set(&set_key);
+    let unread = Box::pin(seen_set::refresh(context, &set_key, &mut notes.set)).await.err();
+    let set_size = notes.set.as_ref().map(|set| set.replicas);
     let admin = context.admins.of(cluster).await.map_err(|error| chain(&error));
     let pods = context.caches.pods(&key);
     let shard = shard(&status);
@@ -65,7 +62,8 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
             (founders, founders)
         }
         Formation::Formed => {
-            let size = set_size.unwrap_or_else(|| set::size_without_set(there, &names, status.cluster_id.as_deref(), &claims));
+            let told = set::told(shard.and_then(|shard| shard.pods), set_size);
+            let size = told.unwrap_or_else(|| set::size_without_set(there, &names, status.cluster_id.as_deref(), &claims));
             (size, replicas.max(size).max(there))
         }
     };
@@ -99,7 +97,9 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         size,
         has_set: stateful_set.is_some(),
         admin: admin.ok(),
-        unread: None,
+        unread,
+        set: notes.set.clone(),
+        now: Timestamp::now(),
         restarting: None,
     };
     if formation == Formation::Pending {
@@ -114,6 +114,5 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         claims_to_come::complete(context, namespace, &names, to_come, is_told, &mut observed, &mut notes.claims).await;
     }
     notes.note_heard(&mut observed);
-    notes.note_restart(&mut observed);
     observed
 }

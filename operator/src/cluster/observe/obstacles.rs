@@ -40,6 +40,13 @@ pub struct Watched {
     asked: Option<(Instant, Vec<Obstacle>)>,
 }
 
+impl Watched {
+    /// What was found when it was last asked.
+    pub fn known(&self) -> &[Obstacle] {
+        self.asked.as_ref().map_or(&[], |(_, known)| known)
+    }
+}
+
 /// The first `wanted` pods that do not run, and why. None while that is as short as an ordinary start.
 pub async fn look(context: &Context, observed: &Observed, wanted: u32, watched: &mut Watched) -> Vec<Obstacle> {
     let waiting: Vec<&Member> = waiting(observed, wanted).collect();

@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kvfleet_crds::{
     cluster::Formation,
@@ -47,8 +47,11 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
 /// is still to come asks for nothing yet.
 pub fn is_outdated(observed: &Observed, pod: &SeenPod, spec_hash: &str) -> bool {
     let asked = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
-    let is_older = |at| at <= Timestamp::now() && pod.created.is_some_and(|created| created < at);
-    pod.spec_hash.as_deref() != Some(spec_hash) || asked.is_some_and(is_older)
+    let is_older = |at| at <= observed.now && pod.created.is_some_and(|created| created < at);
+    // A pod that has failed gets another try when the spec changes, also in a field that the hash leaves out.
+    let restart = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.restarting.as_ref());
+    let is_retried = !pod.ready && restart.is_some_and(|restart| restart.uid == pod.uid);
+    pod.spec_hash.as_deref() != Some(spec_hash) || asked.is_some_and(is_older) || is_retried
 }
 
 /// Whether members run with the Secrets: pods outlive a StatefulSet that is deleted without them. Those that are there before this

@@ -1,6 +1,6 @@
 //! How large the StatefulSet has to be.
 //!
-//! In: its annotation, the claims and the members' reports. Out: a number of pods. Absent: the decision who belongs to the group: a pod
+//! In: the size in status, the claims and the members' reports. Out: a number of pods. Absent: the decision who belongs to the group: a pod
 //! goes only after its member has left it.
 
 use kvfleet_api::admin::MemberStanding;
@@ -12,18 +12,16 @@ use super::{
 };
 use crate::cluster::shard::{MOST_PODS, replicas};
 
-/// The annotation of a StatefulSet with the number of its pods, which its metadata does not tell otherwise.
-pub const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
-
 /// How many pods a group that runs has to have whose StatefulSet is gone: those that are there, and all that its data may need for a
 /// majority.
 pub fn size_without_set(there: u32, names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
     there.max(claims::places(names, id, claims))
 }
 
-/// How many pods an annotation tells. All who may edit the StatefulSet may write any number, and each costs a place and a question.
-pub fn told(text: &str) -> Option<u32> {
-    text.parse::<u32>().ok().map(|pods| pods.min(MOST_PODS))
+/// How many pods were decided on: what status records or, before it does, what the set has. Either may have been edited to any number, and
+/// each pod costs a place and a question.
+pub fn told(recorded: Option<u32>, of_set: Option<u32>) -> Option<u32> {
+    recorded.or(of_set).map(|pods| pods.min(MOST_PODS))
 }
 
 /// How many pods there have to be: as many as there are to be, and as many as still belong to the group. A pod goes only after its member

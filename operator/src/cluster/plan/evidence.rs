@@ -5,7 +5,7 @@
 use kvfleet_api::admin::{MemberStanding, MemberState};
 use kvfleet_crds::cluster::{Formation, MemberStatus};
 
-use super::group::Group;
+use super::{group::Group, remake, rollout};
 use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
@@ -54,6 +54,13 @@ pub struct Run {
     pub going: bool,
 }
 
+/// What is not as it was built. It takes a client to find that out.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Drift {
+    pub set: bool,
+    pub settings: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Evidence {
     /// What status says.
@@ -79,6 +86,13 @@ pub struct Evidence {
     pub leader: Option<String>,
     /// The pod that was restarted last, while it is not back.
     pub restarting: Option<String>,
+    /// Why no restart may begin, for people: the rollout is stuck, or its window is closed.
+    pub no_restart: Option<String>,
+    /// The pods of another template than the set's that can go at no cost.
+    pub expendable: Vec<String>,
+    /// Whether the StatefulSet is being deleted.
+    pub set_going: bool,
+    pub drift: Drift,
 }
 
 impl Evidence {
@@ -138,6 +152,10 @@ impl Evidence {
             group: Group::of(observed),
             leader: primary(observed).map(|(member, _)| member.pod.clone()),
             restarting: observed.restarting.clone(),
+            no_restart: rollout::hold(observed, spec_hash),
+            expendable: remake::expendable(observed, spec_hash),
+            set_going: observed.set.as_ref().is_some_and(|set| set.deleting),
+            drift: Drift::default(),
         }
     }
 

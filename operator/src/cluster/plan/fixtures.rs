@@ -28,6 +28,10 @@ pub(super) fn evidence(formation: Formation, places: &[Option<(u64, MemberState)
         group: None,
         leader: None,
         restarting: None,
+        no_restart: None,
+        expendable: Vec::new(),
+        set_going: false,
+        drift: Default::default(),
     }
 }
 

@@ -9,6 +9,7 @@ use std::{cmp::Reverse, fmt};
 use kvfleet_api::admin::{ChangeKind, MemberState};
 
 use super::{
+    budget::Budget,
     evidence::{Evidence, Place},
     group::{Group, GroupMember, Running},
 };
@@ -192,11 +193,12 @@ fn damaged(evidence: &Evidence, group: &Group) -> Option<Act> {
         let own = group.voters().find(|voter| voter.pod == place.pod)?;
         (state == MemberState::Quarantined).then_some((place, own))
     })?;
-    let missing = group.voters().find(|voter| voter.id != own.id && !(voter.heard && voter.caught_up));
+    let missing = Budget::within(evidence, group).may_remove(|voter| voter.id == own.id).err();
     Some(match missing {
         Some(missing) => Act::Wait(format!(
             "{} cannot vouch for its data and is replaced when all other voters are caught up: waiting for {}",
-            place.pod, missing.pod
+            place.pod,
+            missing.awaited()
         )),
         None => Act::Release { pod: place.pod.clone() },
     })
@@ -211,12 +213,12 @@ fn is_beyond(evidence: &Evidence, member: &GroupMember) -> bool {
 fn surplus(evidence: &Evidence, group: &Group) -> Option<Act> {
     let beyond = group.members.iter().filter(|member| is_beyond(evidence, member));
     let next = beyond.min_by_key(|member| (member.voter, member.heard, member.caught_up, Reverse(member.ordinal)))?;
-    let stays = |voter: &&GroupMember| !is_beyond(evidence, voter);
-    let missing = group.voters().filter(stays).find(|voter| !(voter.heard && voter.caught_up));
+    let missing = Budget::within(evidence, group).may_remove(|voter| is_beyond(evidence, voter)).err();
     match missing {
         Some(missing) if next.voter => Some(Act::Wait(format!(
             "{} leaves the group when all voters that stay are caught up: waiting for {}",
-            next.pod, missing.pod
+            next.pod,
+            missing.awaited()
         ))),
         _ => Some(remove(next)),
     }

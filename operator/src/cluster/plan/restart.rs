@@ -1,12 +1,17 @@
 //! Which pod is restarted next, so that every member runs the present spec.
 //!
-//! In: [`Evidence`] of a group that needs no other change. Out: a [`Restart`], or none. One pod at a time, and only while every member is ready,
-//! heard and caught up: a spec that does not work stops at its first pod. The primary goes last; it hands over when it is told to end.
-//! Absent: pods that never became ready, which stand in no one's way (`apply::remake`).
+//! In: [`Evidence`] of a group that needs no other change. Out: a [`Restart`], or none. One pod at a time, as the [`Budget`] allows: a
+//! spec that does not work stops at its first pod. The primary goes last, after it has handed over. Absent: what becomes of a template that
+//! fails ([`super::rollout`]).
 
 use std::fmt;
 
-use super::evidence::{Evidence, Place};
+use kvfleet_api::admin::MemberState;
+
+use super::{
+    budget::Budget,
+    evidence::{Evidence, Place},
+};
 
 /// A rolling restart that is not at its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +25,16 @@ pub struct Restart {
 pub enum Act {
     /// None yet: for people, what is missing.
     Wait(String),
-    /// None before a person has acted: for them, what is so and what to do.
+    /// None before a person has acted or the window opens: for people, what is so and what to do.
     Halt(String),
     /// The pod goes, if nothing else takes a member away at the same time.
     Evict(String),
-    /// The pod goes in any case: its process ends again and again, and the present spec may mend that.
+    /// The pod goes in any case: its member is down, and the present spec may mend that.
     Delete(String),
+    /// The primary lets another member lead.
+    HandOver(String),
+    /// These pods hold nothing and did not come up: they are made again from the set's template.
+    Remake(Vec<String>),
 }
 
 impl fmt::Display for Restart {
@@ -33,6 +42,8 @@ impl fmt::Display for Restart {
         match &self.act {
             Act::Wait(what) | Act::Halt(what) => formatter.write_str(what)?,
             Act::Evict(pod) | Act::Delete(pod) => write!(formatter, "restarting {pod}")?,
+            Act::HandOver(pod) => write!(formatter, "{pod} hands over its leadership")?,
+            Act::Remake(pods) => write!(formatter, "recreating {}, which did not come up", pods.join(", "))?,
         }
         match self.others.is_empty() {
             true => Ok(()),
@@ -41,59 +52,96 @@ impl fmt::Display for Restart {
     }
 }
 
-/// Decides. None: every pod is as the spec says.
-pub(super) fn next(evidence: &Evidence) -> Option<Restart> {
-    let outdated: Vec<&Place> = evidence.places.iter().filter(|place| place.is(|run| run.outdated)).collect();
-    let act = match &evidence.restarting {
-        Some(pod) => Act::Wait(format!("{pod} restarts")),
-        None if outdated.is_empty() => return None,
-        None => choose(evidence, &outdated),
-    };
-    let chosen = match &act {
-        Act::Evict(pod) | Act::Delete(pod) => Some(pod),
-        Act::Wait(_) | Act::Halt(_) => evidence.restarting.as_ref(),
-    };
-    let others = outdated.iter().map(|place| place.pod.clone());
-    Some(Restart {
-        others: others.filter(|pod| Some(pod) != chosen).collect(),
-        act,
+/// Pods that no edit of the spec would reach otherwise.
+pub(super) fn remake(evidence: &Evidence) -> Option<Restart> {
+    (!evidence.expendable.is_empty()).then(|| Restart {
+        act: Act::Remake(evidence.expendable.clone()),
+        others: Vec::new(),
     })
 }
 
-fn choose(evidence: &Evidence, outdated: &[&Place]) -> Act {
+/// An outdated pod that is down, which the present spec may mend. A change of members may be waiting for it.
+pub(super) fn revive(evidence: &Evidence) -> Option<Restart> {
+    if evidence.no_restart.is_some() {
+        return None;
+    }
     // Not before the last one that was restarted so runs: it may fit on no node. What a pod has in memory goes with it, and may be what a majority
     // needs.
-    let present_run = evidence.places.iter().all(|place| place.is(|run| run.outdated || run.running));
-    let blocked = outdated
+    let present_run = evidence
+        .places
         .iter()
-        .find(|place| place.heard.is_none() && place.is(|run| run.blocked && !run.going));
+        .all(|place| place.is(|run| !run.going && (run.outdated || run.running)));
+    let blocked = outdated(evidence).find(|place| place.heard.is_none() && place.is(|run| run.blocked));
     if let Some(place) = blocked.filter(|_| present_run && !evidence.in_memory) {
-        return Act::Delete(place.pod.clone());
+        return Some(with_others(evidence, Act::Delete(place.pod.clone())));
     }
-    if let Some(place) = evidence.places.iter().find(|place| !place.is(|run| run.ready && !run.going)) {
-        return Act::Wait(format!("the restart of members waits until {} is ready", place.pod));
-    }
-    let (Some(group), Some(leader)) = (&evidence.group, &evidence.leader) else {
-        return Act::Wait("the restart of members waits for a primary".to_owned());
+    let members = &evidence.group.as_ref()?.members;
+    let is_cut_off = |place: &Place| {
+        let is_own = |id| place.heard.is_none_or(|heard| heard == (id, MemberState::Member));
+        members
+            .iter()
+            .any(|member| member.pod == place.pod && !member.heard && is_own(member.id))
     };
-    if let Some(member) = group.members.iter().find(|member| !(member.heard && member.caught_up)) {
-        return Act::Wait(format!("the restart of members waits until {} has caught up", member.pod));
-    }
-    let Some(next) = outdated.iter().rev().min_by_key(|place| place.pod == *leader) else {
-        return Act::Wait("no pod is to be restarted".to_owned());
+    let budget = Budget::of(evidence);
+    let mut down = outdated(evidence).filter(|place| place.is(|run| !run.ready && !run.going) && is_cut_off(place));
+    let place = down.find(|place| budget.may_lose(&place.pod).is_ok())?;
+    Some(with_others(evidence, Act::Delete(place.pod.clone())))
+}
+
+/// Decides. None: every pod is as the spec says.
+pub(super) fn next(evidence: &Evidence) -> Option<Restart> {
+    let restarts = |place: &Place| evidence.restarting.as_ref() == Some(&place.pod);
+    let leads = |place: &Place| evidence.leader.as_ref() == Some(&place.pod);
+    // One that is on record and still there was not evicted after all; one that is not ready would keep all others waiting.
+    let next = outdated(evidence)
+        .rev()
+        .min_by_key(|place| (!restarts(place), place.is(|run| run.ready && !run.going), leads(place)));
+    let act = match (&evidence.restarting, &evidence.no_restart) {
+        (Some(pod), _) if !next.is_some_and(restarts) => Act::Wait(format!("{pod} restarts")),
+        (_, Some(why)) => Act::Halt(why.clone()),
+        (_, None) => take_down(evidence, next?),
     };
-    if evidence.in_memory && group.members.len() == 1 {
+    Some(with_others(evidence, act))
+}
+
+fn take_down(evidence: &Evidence, place: &Place) -> Act {
+    let pod = place.pod.clone();
+    if place.is(|run| run.going) {
+        return Act::Wait(format!("{pod} restarts"));
+    }
+    if let Err(blocked) = Budget::of(evidence).may_lose(&pod) {
+        return Act::Wait(format!("the restart of members waits {blocked}"));
+    }
+    let is_alone = evidence.group.as_ref().is_some_and(|group| group.voters().count() == 1);
+    if evidence.in_memory && is_alone {
         return Act::Halt(format!(
-            "{} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to give the data up",
-            next.pod
+            "{pod} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to give the data up"
         ));
     }
-    Act::Evict(next.pod.clone())
+    match evidence.leader.as_ref() == Some(&pod) && !is_alone {
+        true => Act::HandOver(pod),
+        false => Act::Evict(pod),
+    }
+}
+
+fn outdated(evidence: &Evidence) -> impl DoubleEndedIterator<Item = &Place> {
+    evidence.places.iter().filter(|place| place.is(|run| run.outdated))
+}
+
+fn with_others(evidence: &Evidence, act: Act) -> Restart {
+    let chosen = match &act {
+        Act::Evict(pod) | Act::Delete(pod) | Act::HandOver(pod) => Some(pod),
+        Act::Wait(_) | Act::Halt(_) | Act::Remake(_) => evidence.restarting.as_ref(),
+    };
+    let others = outdated(evidence).map(|place| place.pod.clone());
+    Restart {
+        others: others.filter(|pod| Some(pod) != chosen).collect(),
+        act,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_api::admin::MemberState;
     use kvfleet_crds::cluster::Formation;
 
     use super::*;
@@ -128,7 +176,7 @@ mod tests {
     }
 
     fn act(evidence: &Evidence) -> Option<Act> {
-        next(evidence).map(|restart| restart.act)
+        revive(evidence).or_else(|| next(evidence)).map(|restart| restart.act)
     }
 
     fn evict(pod: &str) -> Option<Act> {
@@ -136,8 +184,8 @@ mod tests {
     }
 
     fn waits(evidence: &Evidence, on: &str) {
-        let told = next(evidence).unwrap();
-        assert!(matches!(&told.act, Act::Wait(what) if what.contains(on)), "{told:?}");
+        let told = act(evidence).unwrap();
+        assert!(matches!(&told, Act::Wait(what) if what.contains(on)), "{told:?}");
     }
 
     #[test]
@@ -145,7 +193,7 @@ mod tests {
         assert_eq!(act(&seen(&[GOOD; 3])), None);
         assert_eq!(act(&seen(&[OLD, OLD, OLD])), evict("p2"));
         assert_eq!(act(&seen(&[OLD, OLD, GOOD])), evict("p0"));
-        assert_eq!(act(&seen(&[GOOD, OLD, GOOD])), evict("p1"));
+        assert_eq!(act(&seen(&[GOOD, OLD, GOOD])), Some(Act::HandOver("p1".to_owned())));
         assert_eq!(act(&seen(&[OLD])), evict("p0"), "one that is alone goes, too");
         let told = next(&seen(&[OLD, OLD, OLD])).unwrap().to_string();
         assert_eq!(told, "restarting p2; still to be restarted: p0, p1");
@@ -201,11 +249,12 @@ mod tests {
         let mut evidence = silent(&[old, old, DOWN]);
         assert_eq!(act(&evidence), Some(Act::Delete("p0".to_owned())));
         evidence.in_memory = true;
-        waits(&evidence, "p0 is ready");
+        waits(&evidence, "p1 is ready");
         // The present spec does not start either.
-        waits(&silent(&[OLD, old, failing]), "p1 is ready");
+        waits(&silent(&[OLD, old, failing]), "p2 is ready");
         // Something beside the member fails, which answers itself.
-        waits(&seen(&[OLD, old, GOOD]), "p1 is ready");
+        assert_eq!(act(&seen(&[old, OLD, GOOD])), evict("p0"));
+        waits(&seen(&[old, OLD, DOWN]), "p2 is ready");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::{
             obstacles::Obstacle,
         },
         outcome::{GRACE, Outcome},
-        plan::{Step, membership::Cause},
+        plan::{Step, membership::Cause, rollout::stuck_message},
     },
     error::{Error, Kind, chain},
 };
@@ -47,6 +47,8 @@ pub struct Findings {
     obstacles: Vec<Obstacle>,
     /// For people: how far a rolling restart is.
     rollout: Option<String>,
+    /// Why it has stopped.
+    stuck: Option<String>,
     /// Where it is paused: what waits for the end of the pause.
     paused: Option<Vec<String>>,
     waits_for: Option<String>,
@@ -121,6 +123,7 @@ impl Findings {
             obstacles: outcome.obstacles.clone(),
             paused: (observed.cluster.spec.maintenance.paused).then(|| held_back(outcome)),
             rollout,
+            stuck: stuck_message(observed),
             waits_for: match &outcome.step {
                 Some(Step::Wait(what)) => Some(what.clone()),
                 _ => None,
@@ -243,6 +246,13 @@ impl Findings {
         if let Some(trouble) = troubles().find(|trouble| !trouble.is_awaited && self.troubled_for >= LASTING) {
             return yes(Reason::APPLY_FAILED, not_applied(trouble));
         }
+        if let Some(stuck) = &self.stuck {
+            let missing = match self.missing.is_empty() {
+                true => String::new(),
+                false => format!(". Missing or not ready: {}", self.missing.join(", ")),
+            };
+            return yes(Reason::ROLLOUT_STUCK, format!("{stuck}{missing}"));
+        }
         let blocked = told(&self.obstacles);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
             let missing = format!("{} are missing or not ready", self.missing.join(", "));
@@ -327,7 +337,7 @@ impl Trouble {
 fn held_back(outcome: &Outcome) -> Vec<String> {
     let mut waiting = outcome.differs.clone();
     match &outcome.step {
-        None | Some(Step::Converged | Step::MarkFormed) => {}
+        None | Some(Step::Set | Step::Settings | Step::Converged | Step::MarkFormed) => {}
         Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.act)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
         Some(Step::Wait(what)) => waiting.push(what.clone()),

@@ -107,7 +107,7 @@ fn a_group_whose_set_is_gone_keeps_the_places_of_its_data() {
 
 #[test]
 fn an_edited_number_of_pods_is_bounded() {
-    for (text, expected) in [("5", Some(5)), ("4000000000", Some(MOST_PODS)), ("-1", None), ("many", None)] {
-        assert_eq!(told(text), expected, "{text}");
-    }
+    assert_eq!(told(Some(3), Some(1)), Some(3), "scaled by hand");
+    assert_eq!(told(None, Some(5)), Some(5));
+    assert_eq!(told(None, Some(2_000_000_000)), Some(MOST_PODS));
 }

@@ -1,32 +1,49 @@
 //! Pods that were made from an earlier spec and never became ready are made again.
 //!
 //! `OnDelete` protects what a pod may hold: a vote, and a member that others count on. A pod that was never ready, and whose process does
-//! not run or is blank, holds neither, and no edit of the spec would reach it otherwise. In: the pods as seen. Out: their deletion, each on
-//! the condition that it is the pod that was seen, as it was seen. Absent: a pod that was ready once, and a voter that answers: restarting
-//! those is a rollout's.
+//! not run or is blank, holds neither, and no edit of the spec would reach it otherwise. In: the pods as seen. Out: which are to be
+//! deleted. Absent: a voter that answers, and a pod that was ready once, unless a rollout has failed in it: restarting those is a rollout's.
 
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
-use crate::{
-    cluster::{
-        execute::pods::make_again,
-        observe::{Member, Observed, pod_state::PodState},
-    },
-    error::Error,
-    runtime::context::Context,
-};
+use super::rollout;
+use crate::cluster::observe::{Member, Observed, pod_state::PodState};
 
-/// Deletes them; their StatefulSet makes them again at once.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
-pub async fn remake(context: &Context, observed: &Observed, spec_hash: &str) -> Result<(), Error> {
-    let namespace = observed.namespace();
-    for member in stuck(observed, spec_hash) {
-        make_again(context, &namespace, member, "never became ready under an earlier spec").await?;
-    }
-    Ok(())
+/// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
+/// is added. After that the group gets its redundancy back.
+const TRIAL_SECONDS: i64 = 600;
+
+/// The pods to delete, where those of the present spec have this hash.
+pub(super) fn expendable(observed: &Observed, spec_hash: &str) -> Vec<String> {
+    let name = |member: &Member| member.pod.clone();
+    let Some(good) = rollout::fallback(observed, spec_hash) else {
+        return stuck(observed, spec_hash).map(name).collect();
+    };
+    let is_of = |member: &Member, hash: &str| member.seen.as_ref().is_some_and(|pod| pod.spec_hash.as_deref() == Some(hash));
+    let is_blocked = |member: &Member| {
+        member
+            .seen
+            .as_ref()
+            .is_some_and(|pod| matches!(pod.state, PodState::Blocked(_)) && !pod.deleting)
+    };
+    let members = || observed.members.iter();
+    let is_needed = members().count() < 3 || members().filter(|member| !member.is_pod_ready()).count() > 1;
+    let is_over = rollout::stuck(observed).is_some_and(|stuck| rollout::age(observed, stuck.since.0) >= TRIAL_SECONDS);
+    let has_failed = |member: &&Member| {
+        let never_ran = member.seen.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
+        let is_free = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
+        // One that is merely slow to start gets all of its time.
+        is_of(member, spec_hash)
+            && is_free
+            && if is_blocked(member) {
+                is_needed || is_over
+            } else {
+                never_ran && is_over
+            }
+    };
+    let earlier = stuck(observed, &good.hash).filter(|member| !is_of(member, spec_hash));
+    earlier.chain(members().filter(has_failed)).map(name).collect()
 }
 
 fn stuck<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item = &'a Member> {

@@ -1,0 +1,112 @@
+//! When members may be restarted, and how far a rolling restart has come.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::duration::Duration;
+
+/// The times at which members may be restarted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Window {
+    /// When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT`
+    /// is 02:00 each Saturday.
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = [{
+        "rule": "self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')",
+        "message": "give five cron fields (minute, hour, day of the month, month, day of the week), such as 0 2 * * SAT",
+    }]))]
+    pub schedule: String,
+
+    /// How long it stays open, from 1m to 168h.
+    #[schemars(extend("x-kubernetes-validations" = [{
+        "rule": "self.matches('^([0-9]{1,6}(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')",
+        "message": "give a duration from 1m to 168h, such as 4h",
+    }]))]
+    pub duration: Duration,
+
+    /// The IANA time zone of the schedule, such as Europe/Berlin. Default UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub time_zone: Option<String>,
+}
+
+/// What the operator needs to continue a rollout after its own restart.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Rollout {
+    /// The last pod template with which all members were ready. It is put back when a newer one fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_good: Option<Template>,
+
+    /// The member that is being restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarting: Option<Restarting>,
+
+    /// Why the rollout has stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<Stuck>,
+
+    /// The last four images that all members ran, oldest first. One that cannot read the data any more is not
+    /// rolled out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<KnownImage>,
+}
+
+/// What a pod template is built from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Template {
+    /// The annotation `kvfleet.dev/spec-hash` of its pods.
+    pub hash: String,
+    /// The image.
+    pub image: String,
+    /// The image's pull policy.
+    pub pull_policy: String,
+    /// The fields of the spec that shape a pod and differ from their defaults, as JSON.
+    pub fields: String,
+}
+
+/// A restart of one member.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Restarting {
+    /// The pod's name.
+    pub pod: String,
+    /// The uid of the pod that is evicted. Absent once that pod is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
+    /// The hash of the template that it is to return on.
+    pub hash: String,
+    /// When the restart was decided; once the old pod is gone, when that was seen.
+    pub since: Time,
+}
+
+/// A rollout that has stopped.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Stuck {
+    /// The generation of the spec that failed. Any later one is tried again.
+    pub generation: i64,
+    /// The hash of the template that failed.
+    pub hash: String,
+    /// The pod that did not come up. Absent when the image was refused before any restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
+    /// What went wrong.
+    pub cause: String,
+    /// When it stopped.
+    pub since: Time,
+}
+
+/// What an image's program has reported of itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KnownImage {
+    /// The image.
+    pub image: String,
+    /// The highest feature level that it knows.
+    pub highest_level: u32,
+    /// The format version of its data directories.
+    pub format: u32,
+}

@@ -1,0 +1,90 @@
+//! The steps of one look, taken in order.
+//!
+//! In: what was seen and built. Out: status records the decision, and then it is carried out, so the next operator continues where this one
+//! stopped. Absent: the decision ([`decide`]).
+
+use kvfleet_crds::cluster::Formation;
+
+use super::objects;
+use crate::{
+    cluster::{
+        decide,
+        execute::{execute, set, settings},
+        notes::Notes,
+        objects::{Objects, build},
+        observe::Observed,
+        outcome::Outcome,
+        plan::{Step, evidence::Drift},
+        status::write::write,
+        validate::Validated,
+    },
+    error::Error,
+    runtime::context::Context,
+};
+
+/// `going` is what came of the Secrets. What stops one part stops those that need it: the settings need none, and no step needs a Service.
+pub async fn take(
+    context: &Context,
+    validated: &Validated,
+    observed: &mut Observed,
+    notes: &mut Notes,
+    mut objects: Objects,
+    mut going: Result<(), Error>,
+) -> Outcome {
+    let mut outcome = Outcome::default();
+    let recorded = observed.status.shards.clone();
+    if let Some(last_good) = decide::record(observed, validated, notes.watched.known()) {
+        let held = build(&last_good);
+        (objects.stateful_set, objects.config_map) = (held.stateful_set, held.config_map);
+    }
+    set::keep_claim_size(&mut objects.stateful_set, observed.set.as_ref());
+    let is_formed = observed.formation() == Formation::Formed;
+    let mut drift = Drift {
+        set: false,
+        settings: is_formed && validated.members > 0 && settings::differ(validated, &notes.settings),
+    };
+    if going.is_ok() {
+        going = Box::pin(objects::apply(context, &objects)).await;
+    }
+    if going.is_ok() {
+        let differs = Box::pin(set::differs(context, &objects.stateful_set, observed.set.as_ref())).await;
+        going = differs.map(|differs| drift.set = differs);
+    }
+    let is_prepared = going.is_ok();
+    let mut steps = decide::steps(observed, &objects.spec_hash, drift);
+    if is_prepared && observed.status.shards != recorded {
+        going = write(context, &observed.cluster, &mut notes.written, observed.status.clone()).await;
+    }
+    for step in &steps {
+        match step {
+            Step::Settings => outcome.settings = settings::put(validated, observed, &mut notes.settings).await.err(),
+            _ if going.is_err() => {}
+            Step::Set => going = Box::pin(set::write(context, &objects.stateful_set, &mut notes.set)).await,
+            step => going = Box::pin(execute(context, validated, observed, notes, step)).await,
+        }
+    }
+    if is_formed && outcome.settings.is_none() {
+        outcome.settings = settings::in_force(observed, &notes.settings).err();
+    }
+    if is_prepared {
+        going = going.and(Box::pin(objects::publish(context, &objects)).await);
+    }
+    // The set's controller may lag, and make a pod from the template before: its file stays while any pod is to come.
+    if going.is_ok()
+        && !drift.set
+        && observed
+            .members
+            .iter()
+            .all(|member| member.seen.as_ref().is_some_and(|pod| !pod.deleting))
+    {
+        going = objects::prune(
+            context,
+            validated,
+            observed,
+            objects.config_map.metadata.name.as_deref().unwrap_or_default(),
+        )
+        .await;
+    }
+    (outcome.step, outcome.trouble) = (steps.pop(), going.err());
+    outcome
+}

@@ -1,0 +1,90 @@
+//! A pod template as status records it, and the way back.
+//!
+//! In: a [`Validated`]. Out: the fields that its pods are built from; and a [`Validated`] with earlier ones in their place. The rendered
+//! template is not recorded: status can bring nothing into a pod that a spec could not.
+
+use std::sync::LazyLock;
+
+use kvfleet_crds::{KvClusterSpec, cluster::Template};
+use serde_json::{Map, Value, json};
+
+use super::pod::spec_hash;
+use crate::cluster::validate::Validated;
+
+/// The fields of a spec that a failed rollout does not take back. A new field is recorded unless it is named here.
+const NOT_OF_PODS: [&str; 13] = [
+    "deletionProtection",
+    "expiry",
+    "inheritedMetadata",
+    "limits",
+    "maintenance",
+    "monitoring",
+    "networkPolicy",
+    "rebuild",
+    "replicas",
+    "service",
+    "shards",
+    "storage",
+    "tenancy",
+];
+
+static DEFAULTS: LazyLock<Map<String, Value>> =
+    LazyLock::new(|| fields(&serde_json::from_value(json!({"storage": {"size": "1Gi"}})).expect("nothing else is required")));
+
+fn fields(spec: &KvClusterSpec) -> Map<String, Value> {
+    match json!(spec) {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
+    }
+}
+
+pub fn record(validated: &Validated) -> Template {
+    let mut fields = fields(&validated.spec);
+    fields.retain(|name, value| !NOT_OF_PODS.contains(&name.as_str()) && DEFAULTS.get(name) != Some(value));
+    Template {
+        hash: spec_hash(validated),
+        image: validated.image.clone(),
+        pull_policy: validated.image_pull_policy.clone(),
+        fields: Value::Object(fields).to_string(),
+    }
+}
+
+/// None where the record does not give the pods that it names.
+pub fn restore(validated: &Validated, template: &Template) -> Option<Validated> {
+    let mut restored: Map<String, Value> = serde_json::from_str(&template.fields).ok()?;
+    restored.extend(
+        fields(&validated.spec)
+            .into_iter()
+            .filter(|(name, _)| NOT_OF_PODS.contains(&name.as_str())),
+    );
+    let restored = Validated {
+        spec: serde_json::from_value(Value::Object(restored)).ok()?,
+        image: template.image.clone(),
+        image_pull_policy: template.pull_policy.clone(),
+        ..validated.clone()
+    };
+    (spec_hash(&restored) == template.hash).then_some(restored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{
+        fixtures::{config, observed},
+        validate::validate,
+    };
+
+    #[test]
+    fn the_fields_of_pods_are_put_back_and_no_others() {
+        let of = |fields: &str| validate(&observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}")), &config()).unwrap();
+        let pods = "nodeSelector: {disk: ssd}, replication: {maxBatch: 7}";
+        let mut good = record(&of(pods));
+        let edited = of("replicas: 5, image: {tag: nope}, priorityClassName: nope");
+        let restored = restore(&edited, &good).unwrap();
+        assert_eq!(restored.spec, of(&format!("replicas: 5, {pods}")).spec);
+        assert_eq!(restored.image, "example.org/kvnode:1.0.0");
+        assert_eq!(record(&of("replicas: 5")).fields, "{}");
+        good.fields = "{}".to_owned();
+        assert!(restore(&edited, &good).is_none());
+    }
+}

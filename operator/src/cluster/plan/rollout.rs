@@ -1,0 +1,246 @@
+//! How far a rollout has come, and which pod template the StatefulSet holds meanwhile.
+//!
+//! In: what was seen, with the record in status. Out: the next record, and what follows from it. Any lost pod returns on the set's
+//! template, so the set goes back to the last good one while the wanted one has failed or is not due. Absent: which pod is restarted
+//! ([`super::restart`]).
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
+
+use super::group::Group;
+use crate::cluster::{
+    observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated},
+    shard::shard,
+    window::Window,
+};
+
+/// A new pod may be unschedulable for this long in an ordinary start, while its volume is bound.
+const BLOCKED_SECONDS: i64 = 10;
+/// An eviction shows within this, and a StatefulSet makes a pod within this, unless the request is refused.
+const REQUEST_SECONDS: i64 = 30;
+/// A pod whose member has not reached its leader after this has failed.
+const START_SECONDS: i64 = 60;
+/// A restarted member that is not ready after this is missing like any other.
+const RESTART_SECONDS: i64 = 120;
+const KNOWN_IMAGES: usize = 4;
+
+/// The record in status.
+pub fn recorded(observed: &Observed) -> Option<&Rollout> {
+    shard(&observed.status)?.rollout.as_ref()
+}
+
+/// Why the rollout of this generation has stopped, if it has.
+pub fn stuck(observed: &Observed) -> Option<&Stuck> {
+    let stuck = recorded(observed)?.stuck.as_ref();
+    stuck.filter(|stuck| Some(stuck.generation) == observed.cluster.metadata.generation)
+}
+
+/// For people: what is wrong, and what to do.
+pub fn stuck_message(observed: &Observed) -> Option<String> {
+    let Stuck { pod, cause, hash, .. } = stuck(observed)?;
+    let Some(pod) = pod else { return Some(cause.clone()) };
+    let lost = fallback(observed, hash).map_or("", |_| ", and a lost pod returns on the last good template");
+    Some(format!(
+        "the rollout stopped at {pod}: {cause}. No other member is restarted{lost}. Correct the spec, or set \
+         spec.maintenance.restartedAt to try again"
+    ))
+}
+
+/// Why no restart may begin, for people.
+pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
+    stuck_message(observed).or_else(|| {
+        let window = observed.cluster.spec.maintenance.window.as_ref()?;
+        let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+        (pods.any(|pod| is_outdated(observed, pod, hash)) && is_window_closed(observed)).then(|| {
+            let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
+            format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}): remove the field to restart now")
+        })
+    })
+}
+
+fn is_window_closed(observed: &Observed) -> bool {
+    let window = observed.cluster.spec.maintenance.window.as_ref();
+    window.is_some_and(|window| !Window::parse(window).is_ok_and(|window| window.is_open(observed.now)))
+}
+
+/// The template that the set holds in place of the one of this hash.
+pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> {
+    let rollout = recorded(observed)?;
+    let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
+    let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| made_from(member, hash).is_some());
+    (stuck(observed).is_some() || (!has_begun && is_window_closed(observed))).then_some(last_good)
+}
+
+/// The record after this look. `obstacles` lend their words to a failure.
+pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -> Rollout {
+    let mut rollout = recorded(observed).cloned().unwrap_or_default();
+    let hash = wanted.hash.as_str();
+    let is_up = |member: &Member| made_from(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
+    rollout.restarting = rollout.restarting.take().and_then(|restarting| follow(observed, restarting, hash));
+    if !observed.members.is_empty() && observed.members.iter().all(is_up) {
+        note_image(observed, &wanted.image, &mut rollout.images);
+        (rollout.last_good, rollout.stuck) = (Some(wanted.clone()), None);
+        return rollout;
+    }
+    rollout
+        .last_good
+        .take_if(|good| refusal(observed, &rollout.images, &good.image).is_some());
+    let has_recovered = |stuck: &Stuck| stuck.pod.as_ref().and_then(|pod| member(observed, pod)).is_some_and(is_up);
+    let standing = stuck(observed).filter(|stuck| stuck.hash == hash && !has_recovered(stuck));
+    if let Some(earlier) = rollout
+        .stuck
+        .as_ref()
+        .filter(|earlier| stuck(observed).is_none() && earlier.hash == hash && !has_recovered(earlier))
+    {
+        let failed = earlier
+            .pod
+            .as_deref()
+            .filter(|pod| member(observed, pod).is_some_and(|member| !member.is_pod_ready()));
+        rollout.restarting = rollout.restarting.or_else(|| begin(observed, failed?, hash));
+    }
+    rollout.stuck = standing.cloned().or_else(|| {
+        let refused = refusal(observed, &rollout.images, &wanted.image).map(|cause| (None, cause));
+        let (pod, cause) = refused.or_else(|| failure(observed, &rollout, hash, obstacles))?;
+        Some(Stuck {
+            generation: observed.cluster.metadata.generation?,
+            hash: hash.to_owned(),
+            pod,
+            cause,
+            since: moment(observed),
+        })
+    });
+    rollout
+        .restarting
+        .take_if(|restarting| rollout.stuck.is_some() && restarting.uid.is_none());
+    rollout
+}
+
+/// The record of a restart that begins now.
+pub fn begin(observed: &Observed, pod: &str, hash: &str) -> Option<Restarting> {
+    Some(Restarting {
+        pod: pod.to_owned(),
+        uid: member(observed, pod)?.seen.as_ref()?.uid.clone(),
+        hash: hash.to_owned(),
+        since: moment(observed),
+    })
+}
+
+/// None: the restart is over.
+fn follow(observed: &Observed, restarting: Restarting, hash: &str) -> Option<Restarting> {
+    let age = age(observed, restarting.since.0);
+    match &member(observed, &restarting.pod)?.seen {
+        Some(old) if old.uid == restarting.uid => {
+            let patience = if old.deleting { RESTART_SECONDS } else { REQUEST_SECONDS };
+            (age < patience).then_some(restarting)
+        }
+        Some(new) if new.ready || is_outdated(observed, new, hash) => None,
+        // Neither the old pod's last seconds nor an earlier template's count against this one.
+        _ if restarting.uid.is_some() || restarting.hash != hash => Some(Restarting {
+            uid: None,
+            hash: hash.to_owned(),
+            since: moment(observed),
+            ..restarting
+        }),
+        _ => (age < RESTART_SECONDS).then_some(restarting),
+    }
+}
+
+/// The first pod that does not come up on the wanted template, and why.
+fn failure(observed: &Observed, rollout: &Rollout, hash: &str, obstacles: &[Obstacle]) -> Option<(Option<String>, String)> {
+    let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
+    let group = Group::of(observed);
+    observed.members.iter().find_map(|member| {
+        let restart = rollout
+            .restarting
+            .as_ref()
+            .filter(|restart| restart.pod == member.pod && restart.uid.is_none());
+        let cause = if member.seen.is_none() {
+            restart.filter(|restart| age(observed, restart.since.0) >= REQUEST_SECONDS)?;
+            "its pod is not created: see the events of the StatefulSet".to_owned()
+        } else {
+            let pod = made_from(member, hash).filter(|pod| !pod.ready && (is_unproven || restart.is_some()))?;
+            if rollout.restarting.as_ref().is_some_and(|retry| retry.uid == pod.uid) {
+                return None;
+            }
+            let age = age(observed, pod.created?);
+            // To catch up, to wait for a quorum or for its turn to join may take any time, and is no fault of the template.
+            let is_cut_off = member.report.as_ref().is_none_or(|report| {
+                let mut known = group.iter().flat_map(|group| &group.members);
+                known.any(|known| known.id == report.id && !known.heard)
+            });
+            match &pod.state {
+                PodState::Blocked(why) if age >= BLOCKED_SECONDS => why.clone(),
+                _ if pod.never_ready && is_cut_off && age >= START_SECONDS => {
+                    format!("it has not joined the group within {START_SECONDS} s: see its events and its log")
+                }
+                _ => return None,
+            }
+        };
+        let told = obstacles.iter().find(|obstacle| obstacle.pod == member.pod);
+        Some((Some(member.pod.clone()), told.map_or(cause, |obstacle| obstacle.why.clone())))
+    })
+}
+
+fn note_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) {
+    let reports = observed.members.iter().filter_map(|member| member.report.as_ref());
+    let Some((highest_level, format)) = reports.map(|report| (report.supported_levels.highest, report.format)).max() else {
+        return;
+    };
+    images.retain(|known| known.image != image);
+    images.push(KnownImage {
+        image: image.to_owned(),
+        highest_level,
+        format,
+    });
+    images.drain(..images.len().saturating_sub(KNOWN_IMAGES));
+}
+
+/// Why an image that ran here before cannot any more. Of any other nothing is known: it is tried on one member, which ends before it
+/// touches data that it cannot read.
+fn refusal(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
+    let known = images.iter().find(|known| known.image == image)?;
+    let reports = || {
+        observed
+            .members
+            .iter()
+            .filter_map(|member| Some((member.seen.as_ref()?, member.report.as_ref()?)))
+    };
+    // A tag may have been moved to a newer program: what runs under it now counts too.
+    let running = reports().filter(|(pod, _)| pod.image.as_deref() == Some(image));
+    let running = running.map(|(_, report)| (report.supported_levels.highest, report.format));
+    let (knows_level, knows_format) = running.fold((known.highest_level, known.format), Ord::max);
+    let level = reports()
+        .filter_map(|(_, report)| report.level)
+        .chain(shard(&observed.status)?.level)
+        .max();
+    let format = reports().map(|(_, report)| report.format).max();
+    let (what, has, knows) = match (level, format) {
+        (Some(level), _) if level > knows_level => ("feature level", level, knows_level),
+        (_, Some(format)) if format > knows_format => ("format", format, knows_format),
+        _ => return None,
+    };
+    Some(format!(
+        "the image {image} is not rolled out: it knows {what} {knows}, and the data has {what} {has}. Set spec.image to a version that knows it"
+    ))
+}
+
+fn member<'a>(observed: &'a Observed, pod: &str) -> Option<&'a Member> {
+    observed.members.iter().find(|member| member.pod == pod)
+}
+
+fn made_from<'a>(member: &'a Member, hash: &str) -> Option<&'a SeenPod> {
+    member
+        .seen
+        .as_ref()
+        .filter(|pod| pod.spec_hash.as_deref() == Some(hash) && !pod.deleting)
+}
+
+/// Seconds since then.
+pub(super) fn age(observed: &Observed, then: Timestamp) -> i64 {
+    observed.now.as_second() - then.as_second()
+}
+
+/// Whole seconds, as the API server stores it.
+fn moment(observed: &Observed) -> Time {
+    Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now))
+}

@@ -136,6 +136,11 @@ bench-failover: ## the gap in writes when the primary's pod is deleted, and when
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
 	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin failover
 
+.PHONY: bench-tenants
+bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one (about 2 min for each of four)
+	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
+	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin tenants -- $(or $(BARS),thousand edits namespaces uninstalled)
+
 .PHONY: features
 features: ## how many rows of docs/features.md work, and what the others lack
 	@cargo run --locked --quiet -p kvfleet-proof --bin features

@@ -23,3 +23,8 @@ pub fn tenant(name: &str, cluster: &str, more: &str) -> String {
 pub fn store(name: &str, replicas: u32, more: &str) -> String {
     format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, more))
 }
+
+/// A tenant of a cluster in another namespace, with these lines of `spec`.
+pub fn guest(name: &str, namespace: &str, cluster: &str, more: &str) -> String {
+    tenant(name, &format!("{cluster}, namespace: {namespace}"), more)
+}

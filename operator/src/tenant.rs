@@ -14,6 +14,7 @@ pub mod finalizer;
 #[cfg(test)]
 mod fixtures;
 mod members;
+mod metrics;
 mod names;
 mod notes;
 mod objects;
@@ -82,6 +83,9 @@ struct Tenants {
 pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<Change>) {
     let (shared, namespaces) = Shared::new(context.clone());
     let shared = Arc::new(shared);
+    if context.config.tenant_metrics {
+        context.metrics.add(Box::new(metrics::TenantMetrics(Arc::downgrade(&shared))));
+    }
     let tenants = Tenants { shared: shared.clone() };
     future::join4(
         controller::run(&context, tenants, context.caches.tenant_scopes(), triggers),

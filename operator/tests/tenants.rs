@@ -111,3 +111,40 @@ async fn lifting_leaves_no_finalizer_of_ours_and_all_of_others() -> Result<()> {
     ensure!(lift_finalizers::run(&place.client, &namespaces).await? == 0, "none is left");
     Ok(())
 }
+
+#[tokio::test]
+async fn consent_crosses_watched_namespaces_and_a_selector_is_refused_there() -> Result<()> {
+    let (storage, apps) = (Place::new("storage").await?, Place::new("apps").await?);
+    let mut config = storage.config();
+    config.watch_namespaces.push(apps.namespace.clone());
+    let operator = storage.operate_with(config);
+    let guest = |namespace: &str| {
+        let spec = json!({ "clusterRef": { "name": "prod", "namespace": namespace }, "quota": { "keys": 2 }, "deletionPolicy": "Delete" });
+        json!({ "metadata": { "name": "acme" }, "spec": spec })
+    };
+    apps.create::<Tenant>(guest("unwatched")).await?;
+    apps.until_tenant(ConditionType::ACCEPTED, "ClusterNotFound", &["watchNamespaces"])
+        .await?;
+    apps.delete_tenant().await?;
+
+    // Without consent, neither the pause nor the ceiling is told.
+    let spec = json!({ "maintenance": { "paused": true }, "tenancy": { "ceilings": { "quota": { "keys": 1 } } } });
+    storage.create_cluster(spec).await?;
+    apps.create::<Tenant>(guest(&storage.namespace)).await?;
+    apps.until_tenant(ConditionType::ACCEPTED, "NamespaceNotAllowed", &["tenancy.allowedNamespaces"])
+        .await?;
+    let allow = |allowed| json!({ "spec": { "maintenance": { "paused": false }, "tenancy": { "allowedNamespaces": allowed } } });
+    storage.edit::<KvCluster>("prod", allow(json!({ "from": "All" }))).await?;
+    apps.until_tenant(ConditionType::ACCEPTED, "ExceedsCeiling", &[]).await?;
+
+    storage
+        .edit::<KvCluster>("prod", allow(json!({ "from": "Selector", "selector": {} })))
+        .await?;
+    apps.until_tenant(ConditionType::ACCEPTED, "NamespaceNotAllowed", &["watchNamespaces"])
+        .await?;
+    storage
+        .until_cluster(ConditionType::DEGRADED, "InvalidSpec", &["watchNamespaces"])
+        .await?;
+    apps.delete_tenant().await?;
+    operator.stop().await
+}

@@ -12,6 +12,7 @@ mod names;
 mod refusals;
 mod rollouts;
 mod scaling;
+mod tenancy;
 mod tenants;
 mod tokens;
 mod truth;

@@ -13,11 +13,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api, ResourceExt,
     core::{PartialObjectMeta, Selector, SelectorExt},
-    runtime::{
-        WatchStreamExt,
-        reflector::ObjectRef,
-        watcher::{self, Event, watcher},
-    },
+    runtime::{reflector::ObjectRef, watcher::Event},
 };
 use kvfleet_crds::{KvCluster, cluster::FromNamespaces, conditions::Reason};
 use tokio::sync::Notify;
@@ -25,7 +21,7 @@ use tokio::sync::Notify;
 use super::rejection::Rejection;
 use crate::{
     error::{Error, chain},
-    runtime::{caches::tenants::cluster_of, context::Context, locked::Locked},
+    runtime::{caches::tenants::cluster_of, context::Context, locked::Locked, watch},
 };
 
 type Labels = BTreeMap<String, String>;
@@ -89,7 +85,7 @@ impl Consents {
     pub async fn run(&self) {
         self.needed.notified().await;
         let api: Api<PartialObjectMeta<Namespace>> = Api::all(self.context.client.clone());
-        let mut events = watcher(api, watcher::Config::default()).default_backoff().boxed();
+        let mut events = watch::events(api, watch::config()).boxed();
         while let Some(event) = events.next().await {
             match event {
                 Ok(Event::Init) => self.labels.lock().clear(),

@@ -257,3 +257,18 @@ fn a_join_token_is_spent_on_the_first_that_asks() {
     assert_eq!(shard.run(spend(10, 3)), on(3));
     assert_eq!(shard.run(spend(7, 3)), on(3), "no member accepts it any more, so it is forgotten");
 }
+
+#[test]
+fn an_overlap_of_credentials_needs_its_level_and_is_kept() {
+    let mut overlap = config("u", TenantLimits::default());
+    assert_eq!(put_config("acme", overlap.clone()).level(), crate::state::Level::FIRST);
+    (overlap.credential_generation, overlap.previous_credential_issued_at) = (2, Some(7));
+    let command = put_config("acme", overlap.clone());
+    assert_eq!(command.level(), crate::state::Level::SHARDS);
+    let mut shard = Shard::new();
+    shard.run(command);
+    assert_eq!(
+        shard.reopen().view().tenant_status("acme").map(|stored| stored.config),
+        Some(overlap)
+    );
+}

@@ -1,0 +1,7 @@
+proves: another namespace is denied by default
+file: operator/src/tenant/consent.rs
+find: |2-
+  FromNamespaces::Same => false,
+replace: |2-
+  FromNamespaces::Same => true,
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::consent::tests::another_namespace_needs_consent"]

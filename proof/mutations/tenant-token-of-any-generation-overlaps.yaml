@@ -1,0 +1,7 @@
+proves: only the generation before is accepted during an overlap
+file: api/src/tenant.rs
+find: |2-
+  Some(1) => self.previous
+replace: |2-
+  Some(_) => self.previous
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::rotation::tests::members_accept_the_previous_token"]

@@ -1,0 +1,7 @@
+proves: a tenant whose consent is withdrawn is suspended
+file: operator/src/tenant/place.rs
+find: |2-
+  Err(_) => (Access::Suspended,
+replace: |2-
+  Err(_) => (Access::ReadWrite,
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::place::tests::a_rejected_tenant_keeps_its_limits"]

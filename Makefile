@@ -154,6 +154,7 @@ verify: ## format, lints, import rules, docs, generated files, chart: reads only
 	python3 dev/messages_test.py --quiet
 	dev/imports --most node=1,2,0 --most operator=0,0,0
 	dev/messages --check
+	go run github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
 	@cargo deny --version 2> /dev/null | grep -qF " $(CARGO_DENY)" || { echo "installing cargo-deny $(CARGO_DENY) (about 4 min on 2 cores)"; $(INSTALL) cargo-deny@$(CARGO_DENY); }
 	cargo deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }

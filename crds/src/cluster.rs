@@ -87,6 +87,12 @@ use crate::rules::{self, Rules};
         description = "The version every member runs",
         json_path = ".status.version"
     ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        description = "Why the cluster is ready or not",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Shards",

@@ -25,6 +25,10 @@ impl ConditionType {
     pub const ACCEPTED: Self = Self("Accepted");
     /// Tenant: the Secret is as it should be.
     pub const CREDENTIALS_READY: Self = Self("CredentialsReady");
+    /// Both: not Ready, and time or the operator will change that. Present only while true, as kstatus reads it.
+    pub const RECONCILING: Self = Self("Reconciling");
+    /// Both: not Ready until a person acts. Present only while true, as kstatus reads it.
+    pub const STALLED: Self = Self("Stalled");
 
     /// The name in status.
     pub fn as_str(self) -> &'static str {
@@ -154,6 +158,24 @@ impl Reason {
     }
 }
 
+/// The reasons of Ready that only a person can take away.
+const STALLING: &[Reason] = &[
+    Reason::APPLY_FAILED,
+    Reason::CHANGE_REFUSED,
+    Reason::EXCEEDS_CEILING,
+    Reason::FOREIGN_VOLUMES,
+    Reason::FORMATION_LOST,
+    Reason::INVALID_SPEC,
+    Reason::OBJECT_NOT_OWNED,
+    Reason::SECRET_LOST,
+    Reason::SECRET_NOT_OWNED,
+    Reason::TENANT_NAME_TAKEN,
+];
+/// The reasons of Ready that a person asked for: neither is work going on, nor has anything failed.
+const SUSPENDED: &[Reason] = &[Reason::PAUSED, Reason::CLUSTER_PAUSED];
+/// A pod that cannot start may be waiting for an autoscaler or a registry. It gets as long as a Deployment's default progress deadline.
+const PROGRESS_DEADLINE_SECONDS: i64 = 600;
+
 /// Whether a condition holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ConditionStatus {
@@ -207,13 +229,16 @@ impl Observation {
     }
 }
 
-/// The conditions that `observations` make of the `previous` ones, in the order of the observations.
+/// The conditions that `observations` make of the `previous` ones, in the order of the observations, and after them Reconciling or Stalled
+/// where Ready is not true.
 ///
 /// `lastTransitionTime` is `now` where the status changed or is new, otherwise as before: so the same observations give the
 /// same list, and a converged object causes no write.
 pub fn transition(previous: &[Condition], observations: Vec<Observation>, observed_generation: Option<i64>, now: &Time) -> Vec<Condition> {
+    let kstatus = kstatus(previous, &observations, observed_generation, now);
     observations
         .into_iter()
+        .chain(kstatus)
         .map(|observation| {
             let unchanged = find(previous, observation.type_).filter(|condition| condition.status == observation.status.as_str());
             Condition {
@@ -226,6 +251,23 @@ pub fn transition(previous: &[Condition], observations: Vec<Observation>, observ
             }
         })
         .collect()
+}
+
+/// What tools that follow kstatus (Flux, Helm, kpt) need beside Ready: whether it is worth waiting.
+fn kstatus(previous: &[Condition], observations: &[Observation], generation: Option<i64>, now: &Time) -> Option<Observation> {
+    let ready = observations.iter().find(|observation| observation.type_ == ConditionType::READY)?;
+    if ready.status == ConditionStatus::True || SUSPENDED.contains(&ready.reason) {
+        return None;
+    }
+    // An edit may be the remedy, so it gets a deadline of its own.
+    let before = |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
+    let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
+    let has_lasted = before(ConditionType::STALLED).is_some() || before(ConditionType::RECONCILING).is_some_and(is_overdue);
+    let type_ = match STALLING.contains(&ready.reason) || (ready.reason == Reason::POD_BLOCKED && has_lasted) {
+        true => ConditionType::STALLED,
+        false => ConditionType::RECONCILING,
+    };
+    Some(Observation::new(type_, true, ready.reason, ready.message.clone()))
 }
 
 /// The condition of a type, if the list has it.
@@ -281,6 +323,27 @@ mod tests {
             ),
             ready
         );
+    }
+
+    #[test]
+    fn kstatus_is_told_whether_to_wait() {
+        let mut conditions = Vec::new();
+        for (minute, generation, reason, expected) in [
+            (0, 1, Reason::FORMING, Some("Reconciling")),
+            (1, 1, Reason::POD_BLOCKED, Some("Reconciling")),
+            (11, 1, Reason::POD_BLOCKED, Some("Stalled")),
+            (12, 1, Reason::POD_BLOCKED, Some("Stalled")),
+            (13, 2, Reason::POD_BLOCKED, Some("Reconciling")),
+            (14, 2, Reason::POD_BLOCKED, Some("Reconciling")),
+            (15, 2, Reason::READY, None),
+            (16, 3, Reason::INVALID_SPEC, Some("Stalled")),
+            (17, 4, Reason::PAUSED, None),
+        ] {
+            let now = at(&format!("2026-01-01T00:{minute:02}:00Z"));
+            conditions = transition(&conditions, observe((reason == Reason::READY).into(), reason, "why"), Some(generation), &now);
+            let added: Vec<&str> = conditions[1..].iter().map(|condition| condition.type_.as_str()).collect();
+            assert_eq!(added, Vec::from_iter(expected), "at minute {minute}");
+        }
     }
 
     #[test]

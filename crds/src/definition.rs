@@ -74,6 +74,10 @@ fn definition<K: CustomResourceExt>(object_rules: Rules) -> Value {
         .expect("the derivation gives one version with a schema");
     tidy(schema);
     schema.remove("title");
+    // kstatus takes an object without a status for ready, and one whose generation is not observed for in progress.
+    if let Some(Value::Object(status)) = schema.get_mut("properties").and_then(|fields| fields.get_mut("status")) {
+        status.insert("default".to_owned(), serde_json::json!({ "observedGeneration": -1 }));
+    }
     schema.insert("x-kubernetes-validations".to_owned(), serde_json::json!(object_rules));
     definition
 }

@@ -4,6 +4,7 @@
 mod batches;
 mod deletion;
 mod failover;
+mod gitops;
 mod idle;
 mod keys;
 mod limits;

@@ -59,7 +59,7 @@ impl Look {
 
     /// Available, Progressing, Degraded and Ready, each as `True Reason`.
     fn told(&self) -> Vec<String> {
-        let conditions = self.status().conditions.into_iter();
+        let conditions = self.status().conditions.into_iter().take(4);
         conditions
             .map(|condition| format!("{} {}", condition.status, condition.reason))
             .collect()

@@ -86,7 +86,7 @@ fn conditions_follow_from_what_was_found() {
             .iter()
             .map(|condition| format!("{} {}", condition.status, condition.reason))
             .collect();
-        assert_eq!(said, [ready, acceptance.1, credentials.1]);
+        assert_eq!(said[..3], [ready, acceptance.1, credentials.1]);
         assert!(
             status
                 .conditions

@@ -1,0 +1,24 @@
+-- The health of a KvCluster or a Tenant, for Argo CD. docs/operations/status.md says how to install it.
+local status = obj.status or {}
+local conditions = {}
+for _, condition in ipairs(status.conditions or {}) do
+  conditions[condition.type] = condition
+end
+local function holds(name)
+  return conditions[name] ~= nil and conditions[name].status == "True"
+end
+
+local ready = conditions.Ready
+if ready == nil or status.observedGeneration ~= obj.metadata.generation then
+  return { status = "Progressing", message = "the operator has not seen this generation yet" }
+end
+
+local health = "Suspended" -- paused or hibernated
+if holds("Ready") then
+  health = "Healthy"
+elseif holds("Stalled") or holds("Degraded") then
+  health = "Degraded"
+elseif holds("Reconciling") then
+  health = "Progressing"
+end
+return { status = health, message = ready.message }

@@ -71,9 +71,9 @@ use crate::rules::{self, Rules};
     ),
     printcolumn(
         name = "Replicas",
-        type_ = "integer",
-        description = "Members that are ready",
-        json_path = ".status.readyReplicas"
+        type_ = "string",
+        description = "Members that are ready, of those that the spec asks for",
+        json_path = ".status.readyMembers"
     ),
     printcolumn(
         name = "Primary",

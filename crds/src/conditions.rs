@@ -166,13 +166,18 @@ const STALLING: &[Reason] = &[
     Reason::FOREIGN_VOLUMES,
     Reason::FORMATION_LOST,
     Reason::INVALID_SPEC,
+    Reason::NAMESPACE_NOT_ALLOWED,
     Reason::OBJECT_NOT_OWNED,
+    Reason::REBUILD_REFUSED,
+    Reason::RESIZE_FAILED,
+    Reason::ROLLOUT_STUCK,
+    Reason::ROTATION_POSTPONED,
     Reason::SECRET_LOST,
     Reason::SECRET_NOT_OWNED,
     Reason::TENANT_NAME_TAKEN,
 ];
 /// The reasons of Ready that a person asked for: neither is work going on, nor has anything failed.
-const SUSPENDED: &[Reason] = &[Reason::PAUSED, Reason::CLUSTER_PAUSED];
+const SUSPENDED: &[Reason] = &[Reason::HIBERNATED, Reason::PAUSED, Reason::CLUSTER_PAUSED];
 /// A pod that cannot start may be waiting for an autoscaler or a registry. It gets as long as a Deployment's default progress deadline.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 
@@ -340,7 +345,12 @@ mod tests {
             (17, 4, Reason::PAUSED, None),
         ] {
             let now = at(&format!("2026-01-01T00:{minute:02}:00Z"));
-            conditions = transition(&conditions, observe((reason == Reason::READY).into(), reason, "why"), Some(generation), &now);
+            conditions = transition(
+                &conditions,
+                observe((reason == Reason::READY).into(), reason, "why"),
+                Some(generation),
+                &now,
+            );
             let added: Vec<&str> = conditions[1..].iter().map(|condition| condition.type_.as_str()).collect();
             assert_eq!(added, Vec::from_iter(expected), "at minute {minute}");
         }

@@ -137,7 +137,9 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     let cluster = place.forming_cluster(json!({})).await?;
     place.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
     place.api::<StatefulSet>().get("prod-s0").await?;
-    let carries = |tenant: Option<&Tenant>| tenant.is_some_and(|tenant| !tenant.finalizers().is_empty() && tenant.status.iter().any(|status| !status.conditions.is_empty()));
+    let carries = |tenant: Option<&Tenant>| {
+        tenant.is_some_and(|tenant| !tenant.finalizers().is_empty() && tenant.status.iter().any(|status| !status.conditions.is_empty()))
+    };
     place.until("acme", "with its finalizer", carries).await?;
     operator.stop().await?;
 

@@ -33,6 +33,10 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_replicas: Option<i32>,
 
+    /// Ready and wanted members of all shards together, for people: `2/3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready_members: Option<String>,
+
     /// The label selector of the member pods, for the scale subresource.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,

@@ -30,6 +30,9 @@ fn a_release_is_done_when_it_is_ready_and_fails_when_it_is_stalled() -> Result<(
     let rival = manifest::tenant("rival", "gitops", "  tenantName: acme");
     let upgraded = release(&namespace, &format!("{store}---\n{rival}"), "15s")?;
     let told = String::from_utf8_lossy(&upgraded.stderr);
-    assert!(!upgraded.status.success() && told.contains("rival") && told.contains("Failed"), "{told}");
+    assert!(
+        !upgraded.status.success() && told.contains("rival") && told.contains("Failed"),
+        "{told}"
+    );
     Ok(())
 }

@@ -70,6 +70,8 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         },
         replicas: count(pods.clone().count()),
         ready_replicas: count(pods.filter(|pod| pod.ready).count()),
+        // Of all shards: `merge` counts them.
+        ready_members: previous.ready_members.clone(),
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),

@@ -19,9 +19,16 @@ pub struct Part {
 
 /// The parts are in the order of their shards. What is the same for all is taken from the first.
 pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Time) -> KvClusterStatus {
+    let ready: i32 = parts.iter().filter_map(|part| part.status.ready_replicas).sum();
+    let ready_members = Some(format!("{ready}/{}", parts.len() * usize::try_from(replicas).unwrap_or_default()));
     let first = match parts {
         [] => return previous.clone(),
-        [only] => return only.status.clone(),
+        [only] => {
+            return KvClusterStatus {
+                ready_members,
+                ..only.status.clone()
+            };
+        }
         [first, ..] => &first.status,
     };
     let all = || parts.iter().map(|part| &part.status);
@@ -31,6 +38,10 @@ pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Ti
         if !conditions.iter().any(|merged| merged.type_ == condition.type_) {
             conditions.extend(worst(parts, &condition.type_));
         }
+    }
+    // kstatus believes the first of the two that it meets.
+    if find(&conditions, ConditionType::STALLED).is_some() {
+        conditions.retain(|condition| condition.type_ != ConditionType::RECONCILING.as_str());
     }
     for condition in &mut conditions {
         let mut before = previous.conditions.iter();
@@ -51,6 +62,7 @@ pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Ti
             .filter_map(|status| status.replicas)
             .max_by_key(|pods| pods.abs_diff(replicas)),
         ready_replicas: all().filter_map(|status| status.ready_replicas).min(),
+        ready_members,
         version: first
             .version
             .clone()

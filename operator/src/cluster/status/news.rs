@@ -1,54 +1,148 @@
-//! Events for what has really changed of a cluster.
+//! Events for what has changed of a cluster.
 //!
-//! In: the status before a look, and after it. Out: events. Absent: what the conditions say as well and is over in a moment.
+//! In: the status before a pass, and after it. Out: an event for each transition. Absent: states. What lasts is told once, when it begins,
+//! however its message moves.
 
 use kube::runtime::events::EventType;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
-    cluster::Formation,
-    conditions::{ConditionType, find},
+    cluster::{Formation, ShardStatus},
+    conditions::{ConditionType, Reason, find, holds},
 };
 
-use crate::{cluster::shard::shard, runtime::context::Context};
+use crate::runtime::context::Context;
+
+struct News {
+    type_: EventType,
+    reason: String,
+    note: String,
+}
 
 pub async fn tell(context: &Context, cluster: &KvCluster, before: &KvClusterStatus, after: &KvClusterStatus) {
-    let formation = |status: &KvClusterStatus| shard(status).map(|shard| shard.formation);
-    let primary = |status: &KvClusterStatus| shard(status).and_then(|shard| shard.primary.clone());
-    if formation(after) == Some(Formation::Formed) && formation(before) != Some(Formation::Formed) {
-        let note = "the group runs".to_owned();
-        context.event(cluster, EventType::Normal, "Formed", "Form", note).await;
+    for News { type_, reason, note } in between(before, after) {
+        context.event(cluster, type_, &reason, "Reconcile", note).await;
     }
-    if let (Some(now), was) = (primary(after), primary(before))
-        && was.as_ref() != Some(&now)
-        && find(&before.conditions, ConditionType::READY).is_some()
-    {
-        let note = match was {
-            Some(was) => format!("{now} leads in place of {was}"),
-            None => format!("{now} leads"),
-        };
-        context.event(cluster, EventType::Normal, "PrimaryChanged", "Follow", note).await;
+}
+
+fn between(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<News> {
+    let unseen = ShardStatus::default();
+    let of_shards = after.shards.iter().flat_map(|new| {
+        let old = before.shards.iter().find(|old| old.index == new.index);
+        of_shard(old.unwrap_or(&unseen), new)
+    });
+    let normal = |(reason, note): (&str, String)| News {
+        type_: EventType::Normal,
+        reason: reason.to_owned(),
+        note,
+    };
+    of_shards.map(normal).chain(of_conditions(before, after)).collect()
+}
+
+fn of_shard(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, String)> {
+    let mut news = Vec::new();
+    let was_formed = old.formation == Formation::Formed;
+    if new.formation == Formation::Formed && !was_formed {
+        news.push(("Formed", format!("the group of shard {} runs", new.index)));
     }
-    let level = |status: &KvClusterStatus| shard(status).and_then(|shard| shard.level);
-    if let (Some(was), Some(now)) = (level(before), level(after))
+    match (&old.primary, &new.primary) {
+        (Some(was), Some(now)) if was != now => news.push(("PrimaryChanged", format!("{now} leads in place of {was}"))),
+        (None, Some(now)) => news.push(("PrimaryChanged", format!("{now} leads"))),
+        _ => {}
+    }
+    if let (Some(was), Some(now)) = (old.level, new.level)
         && now > was
     {
         let note = format!("every member knows feature level {now}: it is in use, and a program that knows less can no longer be put back");
-        context.event(cluster, EventType::Normal, "LevelRaised", "Raise", note).await;
+        news.push(("LevelRaised", note));
     }
-    for (type_, good) in [(ConditionType::READY, "True"), (ConditionType::DEGRADED, "False")] {
-        let Some(condition) = find(&after.conditions, type_) else {
-            continue;
+    // Only a primary knows who votes.
+    if was_formed && old.primary.is_some() && new.primary.is_some() {
+        let voters = |shard: &ShardStatus| -> Vec<(String, String)> {
+            let voters = shard.members.iter().filter(|member| member.voter);
+            voters.filter_map(|member| Some((member.pod.clone(), member.id.clone()?))).collect()
         };
-        let old = find(&before.conditions, type_);
-        let same = old.is_some_and(|old| old.status == condition.status && old.reason == condition.reason);
-        let is_good = condition.status == good;
-        // Becoming Ready is news, and so is any new trouble; the rest is in the conditions.
-        if same || (type_ == ConditionType::DEGRADED) == is_good || (type_ == ConditionType::READY && !is_good) {
+        let (were, are) = (voters(old), voters(new));
+        for (pod, id) in were.iter().filter(|voter| !are.contains(voter)) {
+            news.push(("MemberLeft", format!("member {id} in {pod} no longer votes")));
+        }
+        for (pod, id) in are.iter().filter(|voter| !were.contains(voter)) {
+            news.push(("MemberJoined", format!("member {id} in {pod} votes")));
+        }
+    }
+    news
+}
+
+fn of_conditions(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<News> {
+    let is_ready = holds(&after.conditions, ConditionType::READY, after.observed_generation);
+    let mut news: Vec<News> = Vec::new();
+    for type_ in [
+        ConditionType::AVAILABLE,
+        ConditionType::DEGRADED,
+        ConditionType::PROGRESSING,
+        ConditionType::READY,
+    ] {
+        let Some(now) = find(&after.conditions, type_) else { continue };
+        let was = find(&before.conditions, type_).map(|old| old.reason.as_str());
+        let is = |reasons: &[Reason]| reasons.iter().any(|reason| reason.as_str() == now.reason);
+        // Forming, Formed and Ready say these, and a Ready that is false repeats another condition.
+        let is_implied = is(&[Reason::NOT_FORMED])
+            || was == Some(Reason::NOT_FORMED.as_str()) && is(&[Reason::QUORUM_AVAILABLE])
+            || is(&[Reason::HEALTHY, Reason::CONVERGED]) && (is_ready || was.is_none())
+            || type_ == ConditionType::READY && !is_ready;
+        if was == Some(now.reason.as_str()) || is_implied || news.iter().any(|told| told.reason == now.reason) {
             continue;
         }
-        let kind = if is_good { EventType::Normal } else { EventType::Warning };
-        context
-            .event(cluster, kind, &condition.reason, "Report", condition.message.clone())
-            .await;
+        let is_trouble =
+            is(&[Reason::QUORUM_LOST, Reason::MEMBERS_UNREACHABLE]) || type_ == ConditionType::DEGRADED && now.status == "True";
+        news.push(News {
+            type_: if is_trouble { EventType::Warning } else { EventType::Normal },
+            reason: now.reason.clone(),
+            note: now.message.clone(),
+        });
+    }
+    news
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Available, Progressing, Degraded and Ready, each as `True Reason`; and the id of the only voter.
+    fn status(conditions: &str, voter: &str) -> KvClusterStatus {
+        let types = ["Available", "Progressing", "Degraded", "Ready"];
+        let conditions = types.iter().zip(conditions.split(", ")).map(|(type_, told)| {
+            let (status, reason) = told.split_once(' ').unwrap();
+            json!({"type": type_, "status": status, "reason": reason, "message": voter, "lastTransitionTime": "2026-01-01T00:00:00Z"})
+        });
+        let members = json!([{"pod": "p", "id": voter, "voter": true, "ready": true}]);
+        let shards = json!([{"index": 0, "formation": "Formed", "primary": "p", "members": members}]);
+        serde_json::from_value(json!({"conditions": conditions.collect::<Vec<_>>(), "shards": shards})).unwrap()
+    }
+
+    #[test]
+    fn each_transition_is_told_once() {
+        let ready = "True QuorumAvailable, False Converged, False Healthy, True Ready";
+        let lost = "False QuorumLost, False Converged, True MemberMissing, False MemberMissing";
+        let replacing = "True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing";
+        let unknown = "Unknown MembersUnreachable, False Converged, Unknown MembersUnreachable, Unknown MembersUnreachable";
+        let mut before = status(ready, "1");
+        for (conditions, voter, expected) in [
+            (ready, "1", ""),
+            (lost, "1", "Warning QuorumLost, Warning MemberMissing"),
+            (lost, "1", ""),
+            (replacing, "1", "Normal QuorumAvailable, Normal ReplacingMember"),
+            (replacing, "2", "Normal MemberLeft, Normal MemberJoined"),
+            (ready, "2", "Normal Ready"),
+            (unknown, "2", "Warning MembersUnreachable"),
+        ] {
+            let after = status(conditions, voter);
+            let told = between(&before, &after)
+                .into_iter()
+                .map(|news| format!("{:?} {}", news.type_, news.reason));
+            assert_eq!(told.collect::<Vec<_>>().join(", "), expected);
+            before = after;
+        }
     }
 }

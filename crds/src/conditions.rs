@@ -141,6 +141,8 @@ impl Reason {
     pub const CLUSTER_UNAVAILABLE: Self = Self("ClusterUnavailable");
     /// Accepted is unknown: `maintenance.paused` of the KvCluster is true.
     pub const CLUSTER_PAUSED: Self = Self("ClusterPaused");
+    /// Not Ready: `maintenance.hibernated` of the KvCluster has stopped its members.
+    pub const CLUSTER_HIBERNATED: Self = Self("ClusterHibernated");
     /// CredentialsReady: the Secret is there.
     pub const CREDENTIALS_WRITTEN: Self = Self("CredentialsWritten");
     /// Not CredentialsReady: the Secret is not there yet.

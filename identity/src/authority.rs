@@ -1,6 +1,6 @@
 //! A cluster's certificate authority, and what it signs.
 //!
-//! In: the cluster's id, a role, host names, how long it is good. Out: PEM texts, and whether a certificate must be made again. Absent: where
+//! In: the cluster's id, a role, host names, how long it is good. Out: PEM texts. Absent: where
 //! they are kept, and when that is looked at.
 
 use std::{
@@ -14,8 +14,6 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
-
-use crate::name::name_in;
 
 /// Clocks of members may be behind ours.
 pub(crate) const BACKDATED: Duration = Duration::from_secs(3_600);
@@ -137,24 +135,6 @@ impl Authority {
             key: key.serialize_pem(),
         })
     }
-
-    /// Whether a certificate must be made again: it cannot be read, is not for this identity, is not signed by this authority, or a third of
-    /// its life is over.
-    #[must_use]
-    pub fn is_due(&self, certificate: &str, identity: &str, now: SystemTime) -> bool {
-        let is_good = with_certificate(certificate, |leaf| {
-            let signed = with_certificate(&self.pair.certificate, |authority| {
-                leaf.verify_signature(Some(authority.public_key())).is_ok()
-            });
-            let begin = leaf.validity().not_before.timestamp();
-            let end = leaf.validity().not_after.timestamp();
-            let now = now
-                .duration_since(SystemTime::UNIX_EPOCH)
-                .map_or(0, |since| i64::try_from(since.as_secs()).unwrap_or(i64::MAX));
-            name_in(leaf).is_ok_and(|name| name == identity) && signed == Some(true) && now - begin < (end - begin) / 3
-        });
-        is_good != Some(true)
-    }
 }
 
 pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {
@@ -180,34 +160,12 @@ fn parameters(common_name: &str, life: Option<Duration>) -> CertificateParams {
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
-    use crate::Role;
+    use crate::{Certificate, Role};
 
-    const DAY: Duration = Duration::from_secs(86_400);
     const LIFE: Option<Duration> = Some(Duration::from_secs(86_400 * 90));
 
     fn authority() -> Authority {
         Authority::create("id", LIFE).unwrap()
-    }
-
-    #[test]
-    fn a_certificate_is_due_after_a_third_of_its_life_and_not_before() {
-        let now = SystemTime::now();
-        let authority = authority();
-        let identity = Role::Member.identity("id");
-        let leaf = authority.issue(&identity, &["*.prod-peers.storage.svc".to_owned()], LIFE).unwrap();
-        let due = |at| authority.is_due(&leaf.certificate, &identity, at);
-        assert!(!due(now));
-        assert!(!due(now + 29 * DAY));
-        assert!(due(now + 31 * DAY));
-        assert!(authority.is_due(&leaf.certificate, "kvfleet://id/operator", now));
-        assert!(authority.is_due("", &identity, now));
-    }
-
-    #[test]
-    fn a_certificate_of_another_authority_of_the_same_name_is_due() {
-        let identity = Role::Member.identity("id");
-        let leaf = authority().issue(&identity, &[], LIFE).unwrap();
-        assert!(authority().is_due(&leaf.certificate, &identity, SystemTime::now()));
     }
 
     #[test]
@@ -216,8 +174,10 @@ mod tests {
         let loaded = Authority::load(created.pair().clone()).unwrap();
         let identity = Role::Operator.identity("id");
         let leaf = loaded.issue(&identity, &[], LIFE).unwrap();
-        assert!(!created.is_due(&leaf.certificate, &identity, SystemTime::now()));
         let other = authority();
+        let read = |pair: &Pair| Certificate::all_in(&pair.certificate).next().unwrap();
+        assert!(read(&leaf).is_signed_by(&read(created.pair())));
+        assert!(!read(&leaf).is_signed_by(&read(other.pair())), "the same name, another key");
         let mixed = Pair {
             certificate: created.pair().certificate.clone(),
             key: other.pair().key.clone(),

@@ -174,6 +174,18 @@ mod tests {
     }
 
     #[test]
+    fn a_bundle_accepts_both_authorities_of_one_name() {
+        let authorities = [(); 2].map(|()| Authority::create("one", None).unwrap());
+        let bundle: String = authorities.iter().map(|authority| authority.pair().certificate.as_str()).collect();
+        let [old, new] = authorities.map(|authority| {
+            let own = authority.issue(MEMBER, &[], None).unwrap();
+            TlsMaterial::from_pem(bundle.as_bytes(), own.certificate.as_bytes(), own.key.as_bytes()).unwrap()
+        });
+        meet(&old, &new).unwrap();
+        meet(&new, &old).unwrap();
+    }
+
+    #[test]
     fn a_text_that_cannot_be_used_is_named() {
         let authority = Authority::create("one", None).unwrap();
         let [one, other] = [(); 2].map(|()| authority.issue(MEMBER, &[], None).unwrap());

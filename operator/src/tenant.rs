@@ -137,7 +137,7 @@ impl Reconciler for Tenants {
 fn next_look(tenant: &Tenant, report: &Report) -> Option<Duration> {
     let unfinished = match (&report.acceptance, &report.progress, &report.credentials) {
         (Acceptance::Unknown(_) | Acceptance::Refused(_), _, _) => Some(PATIENTLY),
-        (Acceptance::Paused, _, _) => None,
+        (Acceptance::Paused | Acceptance::Hibernated, _, _) => None,
         (Acceptance::Accepted, Progress::Behind(_), _) => Some(BEHIND),
         (Acceptance::Accepted, Progress::NotPlaced, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => Some(SOON),
         (_, _, CredentialsState::NotOwned(_) | CredentialsState::Refused(_) | CredentialsState::Overdue) => Some(RARELY),

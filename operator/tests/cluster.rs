@@ -96,11 +96,11 @@ async fn every_object_is_made_owned_and_put_back() -> Result<()> {
 #[tokio::test]
 async fn a_secret_of_a_running_cluster_is_not_made_anew_in_silence() -> Result<()> {
     let (place, _) = volumes::left_forming("1.0.0", json!({})).await?;
-    place.delete::<Secret>("prod-ca").await?;
+    place.delete::<Secret>("prod-jwt").await?;
     let operator = place.operate();
-    let words = ["prod-ca", "restore it from a backup"];
+    let words = ["prod-jwt", "restore it from a backup"];
     place.until_cluster(ConditionType::DEGRADED, "SecretLost", &words).await?;
-    ensure!(place.api::<Secret>().get_opt("prod-ca").await?.is_none());
+    ensure!(place.api::<Secret>().get_opt("prod-jwt").await?.is_none());
     operator.stop().await
 }
 

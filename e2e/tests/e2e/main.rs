@@ -2,14 +2,17 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod batches;
+mod certificates;
 mod deletion;
 mod failover;
 mod gitops;
+mod hibernation;
 mod idle;
 mod keys;
 mod limits;
 mod memory;
 mod names;
+mod rebuild;
 mod refusals;
 mod rollouts;
 mod scaling;

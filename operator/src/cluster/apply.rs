@@ -68,6 +68,7 @@ async fn carry_out(context: &Context, observed: &mut Observed, objects: Objects,
         Ok(_) => {}
         Err(error) => outcome.trouble = outcome.trouble.or(Some(error)),
     }
+    outcome.trust.clone_from(&notes.trust.status);
     outcome.validated = Some(validated);
     outcome
 }
@@ -102,10 +103,11 @@ async fn ensure_secrets(
     let volumes = secrets::volumes(validated, observed);
     let is_spoilt = context.admins.trouble(&observed.key()).is_some();
     let is_known = |(at, known): &(Instant, Vec<String>)| at.elapsed() < SECRETS && *known == volumes;
-    if observed.admin.is_some() && !is_spoilt && notes.secrets.as_ref().is_some_and(is_known) {
+    if observed.admin.is_some() && !is_spoilt && notes.trust.is_calm(observed) && notes.secrets.as_ref().is_some_and(is_known) {
         return Ok(());
     }
-    secrets::ensure(context, validated, observed, origin).await?;
+    notes.secrets = None;
+    secrets::ensure(context, validated, observed, origin, &mut notes.trust).await?;
     notes.secrets = Some((Instant::now(), volumes));
     Ok(())
 }

@@ -6,10 +6,12 @@
 pub mod claims;
 pub mod membership;
 pub mod pods;
+mod rebuild;
 pub mod refusals;
 pub mod restart;
 pub mod set;
 pub mod settings;
+pub mod trust;
 
 use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::admin::{Initialize, MemberAddress};
@@ -54,6 +56,12 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         // `apply` has the built set, and keeps trouble with the settings apart.
         Step::Set | Step::Settings => Ok(()),
         Step::Wait(_) => Ok(()),
+        Step::Hibernate => {
+            // `whenDeleted` is obeyed meanwhile, but no claim may come to say that it was formed.
+            let formed: Vec<Claim> = observed.claims.iter().filter(|claim| is_formed(claim)).cloned().collect();
+            mark_formed(context, validated, &formed).await
+        }
+        Step::Rebuild(act) => Box::pin(rebuild::execute(context, validated, observed, notes, act)).await,
         Step::FormationLost(message) => Err(Error::Halted {
             reason: Reason::FORMATION_LOST,
             message: message.clone(),
@@ -140,6 +148,8 @@ async fn intend(
     status.shards = vec![ShardStatus {
         bootstrap_id: Some(bootstrap.id.to_string()),
         members: members.collect(),
+        // Without its verdict a request that was left in the manifest would count as new.
+        rebuild: shard(&observed.status).and_then(|shard| shard.rebuild.clone()),
         // A group that begins again runs what the one before ran.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         ..ShardStatus::of(observed.shard, Formation::Intended)

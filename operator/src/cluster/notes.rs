@@ -11,7 +11,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus};
 
 use super::{
     apply::options::Checked,
-    execute::{refusals::Refusals, settings::Known},
+    execute::{refusals::Refusals, settings::Known, trust},
     observe::{Observed, claims_to_come::ClaimsRead, obstacles::Watched, seen_set::SeenSet},
     outcome::{GRACE, Outcome},
     shard::narrow,
@@ -43,6 +43,7 @@ pub struct Notes {
     /// The settings put last, and the revision they took.
     pub settings: Known,
     pub refusals: Refusals,
+    pub trust: trust::Known,
     pub options: Option<Checked>,
     /// The StatefulSet as it was read last.
     pub set: Option<SeenSet>,

@@ -6,6 +6,7 @@
 pub mod claims;
 pub mod claims_to_come;
 pub mod fetch;
+pub mod hibernation;
 pub mod members;
 pub mod obstacles;
 pub mod pod_state;

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use kvfleet_crds::cluster::TrustStatus;
+
 use super::{observe::obstacles::Obstacle, plan::Step, validate::Validated};
 use crate::error::Error;
 
@@ -18,6 +20,8 @@ pub struct Outcome {
     pub step: Option<Step>,
     /// What stopped the objects, the formation or the label.
     pub trouble: Option<Error>,
+    /// The certificates, as they were found last.
+    pub trust: Option<TrustStatus>,
     /// What stopped the settings.
     pub settings: Option<Error>,
     /// While it is paused, the objects that are not as the spec says.

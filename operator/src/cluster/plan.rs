@@ -11,9 +11,11 @@ pub mod evidence;
 mod fixtures;
 pub mod group;
 pub mod membership;
+pub mod rebuild;
 mod remake;
 pub mod restart;
 pub mod rollout;
+pub mod trust;
 
 use kvfleet_crds::cluster::Formation;
 
@@ -49,6 +51,10 @@ pub enum Step {
     Change(Change),
     /// Restart a member, or wait until one may be.
     Restart(Restart),
+    /// Nothing, while the members are stopped on purpose.
+    Hibernate,
+    /// Rebuild a group that has lost its quorum.
+    Rebuild(rebuild::Act),
     /// A person has to look: for them, what is so and what to do.
     FormationLost(String),
 }
@@ -57,7 +63,7 @@ impl Step {
     /// Whether nothing is left that time or the operator could do.
     pub fn is_done(&self) -> bool {
         match self {
-            Step::Converged => true,
+            Step::Converged | Step::Hibernate => true,
             Step::Restart(restart) => matches!(restart.act, restart::Act::Halt(_)),
             _ => false,
         }
@@ -72,6 +78,9 @@ const RULES: &[Rule] = &[
     |evidence| evidence.drift.settings.then_some(Step::Settings),
     // Before any pod is deleted: it returns on what the set holds.
     set,
+    // No rule may take stopped members for lost ones.
+    |evidence| evidence.hibernated.then_some(Step::Hibernate),
+    |evidence| evidence.rebuild.clone().map(Step::Rebuild),
     |evidence| restart::remake(evidence).map(Step::Restart),
     formation,
     // From here on the group is formed, and a majority has its data.

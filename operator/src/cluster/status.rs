@@ -4,9 +4,11 @@
 //! what a volume holds is told in steps of 1%, at most every 30 s. Absent: any deed.
 
 mod conditions;
+mod maintenance;
 mod members;
 pub mod merge;
 pub mod news;
+mod rebuild;
 mod role_label;
 pub mod write;
 
@@ -75,7 +77,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
-        trust: previous.trust.clone(),
+        trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: None,
         shards: vec![ShardStatus {
             index: observed.shard,
@@ -84,7 +86,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             conditions: Vec::new(),
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
-            rebuild: old_shard.and_then(|shard| shard.rebuild.clone()),
+            rebuild: rebuild::record(observed),
             primary: leader.map(|(member, _)| member.pod.clone()).or(last),
             term: match leader {
                 Some((_, term)) => Some(term),
@@ -138,3 +140,7 @@ fn settle(observed: &Observed, outcome: &mut Outcome, notes: &mut Notes) -> KvCl
 #[cfg(test)]
 #[path = "status/tests.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "status/maintenance/tests.rs"]
+mod maintenance_tests;

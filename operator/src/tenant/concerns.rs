@@ -27,6 +27,7 @@ struct Sight {
     uid: Option<String>,
     tenancy: Option<Tenancy>,
     is_paused: bool,
+    is_hibernated: bool,
     is_going: bool,
     cluster_id: Option<String>,
     /// The member that formed the group: another one has formed another group, whose log begins again.
@@ -69,6 +70,7 @@ impl Sight {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| cluster.spec.tenancy.clone()),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
+            is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
             is_going: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
             cluster_id: status.and_then(|status| status.cluster_id.clone()),
             founder: status.and_then(|status| status.shards.iter().find_map(|shard| shard.bootstrap_id.clone())),

@@ -51,6 +51,8 @@ pub enum Acceptance {
     Unknown(String),
     /// It is paused: nothing is asked of it.
     Paused,
+    /// The cluster's members are stopped on purpose.
+    Hibernated,
     /// It may, but something stopped the way there, and what.
     Refused(String),
 }

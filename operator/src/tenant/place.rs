@@ -83,6 +83,7 @@ pub async fn place(
         (Some(cluster), Err(rejection)) => return Box::pin(reject(shared, tenant, names, fetched, cluster, rejection)).await,
     };
     let (members, stored) = match &fetched.group {
+        Group::Unavailable(_) if cluster.spec.maintenance.hibernated => return found(Acceptance::Hibernated, None),
         Group::Unavailable(why) | Group::Unreachable { why, .. } => return found(Acceptance::Unknown(why.clone()), None),
         Group::Busy { .. } => return None,
         Group::Reached { members, stored, .. } => (members, stored.as_deref()),

@@ -187,6 +187,7 @@ fn accepted(report: &Report) -> Observation {
         Acceptance::Accepted => (ConditionStatus::True, Reason::ACCEPTED, "the cluster takes the tenant".to_owned()),
         Acceptance::Rejected(rejection) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
         Acceptance::Unknown(why) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(why)),
+        Acceptance::Hibernated => (ConditionStatus::Unknown, Reason::CLUSTER_HIBERNATED, hibernated()),
         Acceptance::Paused => (ConditionStatus::Unknown, Reason::CLUSTER_PAUSED, paused()),
         Acceptance::Refused(why) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(why)),
     };
@@ -237,6 +238,7 @@ fn ready(report: &Report) -> Observation {
         }
         (Acceptance::Rejected(rejection), _, _) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
         (Acceptance::Unknown(why), _, _) => (ConditionStatus::False, Reason::CLUSTER_UNAVAILABLE, unavailable(why)),
+        (Acceptance::Hibernated, _, _) => (ConditionStatus::False, Reason::CLUSTER_HIBERNATED, hibernated()),
         (Acceptance::Paused, _, _) => (ConditionStatus::False, Reason::CLUSTER_PAUSED, paused()),
         (Acceptance::Refused(why), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(why)),
     };
@@ -245,6 +247,10 @@ fn ready(report: &Report) -> Observation {
 
 fn unavailable(why: &str) -> String {
     format!("the cluster cannot be asked now; this follows by itself: {why}")
+}
+
+fn hibernated() -> String {
+    "maintenance.hibernated of the KvCluster is true: the data is kept, and is served again when that is false".to_owned()
 }
 
 fn paused() -> String {
@@ -295,6 +301,7 @@ fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, S
         Reason::CREDENTIALS_PENDING,
         Reason::CLUSTER_UNAVAILABLE,
         Reason::CLUSTER_PAUSED,
+        Reason::CLUSTER_HIBERNATED,
         Reason::DELETING,
     ];
     if passing.iter().any(|reason| reason.as_str() == ready.reason) {

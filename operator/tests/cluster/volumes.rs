@@ -193,7 +193,7 @@ async fn volumes_that_are_to_stay_are_let_go_whatever_else_is_wrong() -> Result<
     let (place, id) = left_forming("1.0.0", json!({})).await?;
     place.formed(&id, None).await?;
     place.create_claim("data-prod-s0-0", claim_labels(&id)).await?;
-    place.delete::<Secret>("prod-ca").await?;
+    place.delete::<Secret>("prod-jwt").await?;
     place.is_let_go(&id, ConditionType::DEGRADED, "SecretLost").await?;
     place.create_claim("data-prod-s0-1", claim_labels("another")).await?;
     place.is_let_go(&id, ConditionType::DEGRADED, "ForeignVolumes").await?;

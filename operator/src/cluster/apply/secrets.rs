@@ -2,13 +2,10 @@
 //!
 //! In: a [`Validated`] and the volume claims. Out: `<cluster>-ca`, `-jwt`, `-peer-tls` and `-operator-tls`, the last two renewed in time
 //! and put right when they are spoilt. With `whenDeleted: Retain` the authority and the key that signs tokens are owned by the claims too:
-//! they outlive the KvCluster and go with the last volume of their data. Absent: making again what a running cluster cannot do without, and
+//! they outlive the KvCluster and go with the last volume of their data. Absent: replacing the signing key of a running cluster, and
 //! any use of another cluster's Secret: those are reported.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime},
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use k8s_openapi::{
     ByteString,
@@ -21,11 +18,13 @@ use kvfleet_crds::{
     cluster::WhenDeleted,
     names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_CLUSTERS, labelled},
 };
-use kvfleet_identity::{Authority, Pair, Role, Signer};
+use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 
 use crate::{
     cluster::{
+        execute::trust::{Known, follow, loaded},
         observe::{Claim, Observed, claims},
+        plan::trust::{self, Act, Evidence, Leaf},
         validate::Validated,
     },
     error::{Error, chain},
@@ -40,6 +39,8 @@ const REMEDY: &str = "restore it from a backup; or, to have a new one made and k
 const AUTHORITY_LIFE: Duration = Duration::from_secs(86_400 * 3_650);
 /// What the authority signs lives this long and is renewed after a third: an operator that is down for weeks kills no fleet.
 const LEAF_LIFE: Duration = Duration::from_secs(86_400 * 90);
+/// Without pods nothing is waited for: the rest of one rotation and the whole of the next fit into so many steps.
+const MOST_STEPS: usize = 8;
 
 /// Whether a Secret that is missing may be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +63,7 @@ struct Keeper<'a> {
 ///
 /// # Errors
 /// [`Error::SecretLost`]; [`Error::NotOwned`]; [`Error::Kubernetes`].
-pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed, origin: Origin) -> Result<(), Error> {
+pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed, origin: Origin, known: &mut Known) -> Result<(), Error> {
     // With named namespaces the chart has made the bindings.
     if context.config.watch_namespaces.is_empty() {
         bind(context, validated).await?;
@@ -78,13 +79,7 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
     let authority = keeper.bound(&validated.names.authority_secret(), &["tls.crt", "tls.key"]).await;
     let signing_key = keeper.bound(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"]).await;
     let authority = keeper.authority(authority?).await?;
-    let wildcard = validated.names.peer_wildcard(&validated.namespace);
-    keeper
-        .leaf(&authority, validated.names.peer_tls_secret(), Role::Member, &[wildcard])
-        .await?;
-    keeper
-        .leaf(&authority, validated.names.operator_tls_secret(), Role::Operator, &[])
-        .await?;
+    Box::pin(keeper.certificates(authority, known)).await?;
     // Last: a key that is lost ends no certificate.
     keeper.signing_key(signing_key?).await
 }
@@ -113,19 +108,101 @@ impl Keeper<'_> {
     async fn authority(&self, stored: Option<Stored>) -> Result<Authority, Error> {
         let name = self.validated.names.authority_secret();
         let Some(stored) = stored else {
-            self.may_make(&name)?;
-            let authority = Authority::create(&self.validated.cluster_id, Some(AUTHORITY_LIFE))?;
-            let Pair { certificate, key } = authority.pair().clone();
-            let content = [("tls.crt", certificate), ("tls.key", key)];
-            self.write(name.clone(), content, self.owners_of_the_data()).await?;
-            self.tell_made_anew(&name, "members trust the new one once they have been restarted")
-                .await;
-            return Ok(authority);
+            // Told first: twice is better than never.
+            if self.origin == Origin::Running {
+                let note = format!("the Secret {name} is gone: the members are moved to a new certificate authority, without a restart");
+                self.context
+                    .event(
+                        self.observed.cluster.as_ref(),
+                        EventType::Warning,
+                        "AuthorityLost",
+                        "RotateTrust",
+                        note,
+                    )
+                    .await;
+            } else {
+                self.tell_made_anew(&name, "the members start with it").await;
+            }
+            return self.new_authority().await;
         };
-        let (Some(certificate), Some(key)) = (stored.text("tls.crt"), stored.text("tls.key")) else {
-            return Err(lost(&name, "lacks tls.crt or tls.key".to_owned()));
+        Authority::load(stored.pair()).map_err(|error| self.spoilt_authority(&chain(&error)))
+    }
+
+    async fn new_authority(&self) -> Result<Authority, Error> {
+        let authority = Authority::create(&self.validated.cluster_id, Some(AUTHORITY_LIFE))?;
+        let Pair { certificate, key } = authority.pair().clone();
+        let content = [("tls.crt", certificate), ("tls.key", key)];
+        self.write(self.validated.names.authority_secret(), content, self.owners_of_the_data())
+            .await?;
+        Ok(authority)
+    }
+
+    fn spoilt_authority(&self, why: &str) -> Error {
+        Error::SecretLost {
+            name: self.validated.names.authority_secret(),
+            problem: format!("holds no usable tls.crt and tls.key ({why})"),
+            remedy: "restore it from a backup, or delete it: the members are then moved to a new authority without a restart",
+        }
+    }
+
+    /// Carries out the steps of [`trust::next`] until one has to wait for the members.
+    async fn certificates(&self, mut authority: Authority, known: &mut Known) -> Result<(), Error> {
+        let names = &self.validated.names;
+        let certificate_of = |authority: &Authority| {
+            Certificate::all_in(&authority.pair().certificate)
+                .next()
+                .ok_or_else(|| self.spoilt_authority("no certificate"))
         };
-        Authority::load(Pair { certificate, key }).map_err(|error| lost(&name, format!("cannot be used ({})", chain(&error))))
+        let mut evidence = Evidence {
+            authority: certificate_of(&authority)?,
+            peer: self.leaf(&names.peer_tls_secret(), Role::Member).await?,
+            operator: self.leaf(&names.operator_tls_secret(), Role::Operator).await?,
+            pods: loaded(self.observed),
+            requested: self
+                .observed
+                .cluster
+                .spec
+                .maintenance
+                .trust_rotated_at
+                .as_ref()
+                .map(|at| at.0.as_second()),
+            now: self.observed.now.as_second(),
+        };
+        for _ in 0..MOST_STEPS {
+            match trust::next(&evidence) {
+                Act::Replace => {
+                    authority = self.new_authority().await?;
+                    evidence.authority = certificate_of(&authority)?;
+                }
+                Act::Write { bundle, reissue } => {
+                    let leaves = [
+                        (
+                            &mut evidence.peer,
+                            names.peer_tls_secret(),
+                            vec![names.peer_wildcard(&self.validated.namespace)],
+                        ),
+                        (&mut evidence.operator, names.operator_tls_secret(), Vec::new()),
+                    ];
+                    for ((leaf, name, hosts), reissue) in leaves.into_iter().zip(reissue) {
+                        if reissue {
+                            leaf.pair = authority.issue(&leaf.identity, &hosts, Some(LEAF_LIFE))?;
+                            if !leaf.is_signed_by(&evidence.authority) {
+                                return Err(self.spoilt_authority("what it signs cannot be verified"));
+                            }
+                        }
+                        if reissue || leaf.bundle != bundle {
+                            leaf.bundle.clone_from(&bundle);
+                            self.write_leaf(name, leaf).await?;
+                        }
+                    }
+                }
+                act @ (Act::Settled | Act::Wait(_)) => {
+                    follow(self.context, self.observed, &evidence, &act, known).await;
+                    return Ok(());
+                }
+            }
+        }
+        Err(Error::Waits("the certificates are being rotated".to_owned()))
     }
 
     async fn signing_key(&self, stored: Option<Stored>) -> Result<(), Error> {
@@ -166,21 +243,18 @@ impl Keeper<'_> {
         self.write(name, content, self.owners_of_the_data()).await
     }
 
-    async fn leaf(&self, authority: &Authority, name: String, role: Role, hosts: &[String]) -> Result<(), Error> {
-        let identity = role.identity(&self.validated.cluster_id);
-        let trusted = &authority.pair().certificate;
-        let stored = read(self.context, self.validated, &name).await?;
-        let is_good = |stored: &Stored| {
-            let pair = stored.text("tls.crt").zip(stored.text("tls.key"));
-            pair.is_some_and(|(certificate, key)| {
-                !authority.is_due(&certificate, &identity, SystemTime::now()) && Pair { certificate, key }.belongs_together()
-            }) && stored.text("ca.crt").as_ref() == Some(trusted)
-        };
-        if stored.as_ref().is_some_and(is_good) {
-            return Ok(());
-        }
-        let Pair { certificate, key } = authority.issue(identity, hosts, Some(LEAF_LIFE))?;
-        let content = [("ca.crt", trusted.clone()), ("tls.crt", certificate), ("tls.key", key)];
+    async fn leaf(&self, name: &str, role: Role) -> Result<Leaf, Error> {
+        let stored = read(self.context, self.validated, name).await?.unwrap_or_default();
+        Ok(Leaf {
+            identity: role.identity(&self.validated.cluster_id),
+            bundle: stored.text("ca.crt").unwrap_or_default(),
+            pair: stored.pair(),
+        })
+    }
+
+    async fn write_leaf(&self, name: String, leaf: &Leaf) -> Result<(), Error> {
+        let Pair { certificate, key } = leaf.pair.clone();
+        let content = [("ca.crt", leaf.bundle.clone()), ("tls.crt", certificate), ("tls.key", key)];
         self.write(name, content, vec![self.validated.owner.clone()]).await?;
         self.context.admins.forget(&self.observed.key());
         Ok(())
@@ -265,12 +339,18 @@ fn with_the_data(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference>
 }
 
 /// A Secret that may be used.
+#[derive(Default)]
 struct Stored {
     data: BTreeMap<String, ByteString>,
     owners: Vec<OwnerReference>,
 }
 
 impl Stored {
+    fn pair(&self) -> Pair {
+        let [certificate, key] = ["tls.crt", "tls.key"].map(|key| self.text(key).unwrap_or_default());
+        Pair { certificate, key }
+    }
+
     fn text(&self, key: &str) -> Option<String> {
         String::from_utf8(self.data.get(key)?.0.clone())
             .ok()

@@ -225,15 +225,15 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
         secret: Some(SecretVolumeSource {
             secret_name: Some(secret_name),
             default_mode: Some(security::secret_mode(&validated.spec)),
-            items: Some(
+            items: (!keys.is_empty()).then(|| {
                 keys.iter()
                     .map(|key| KeyToPath {
                         key: (*key).to_owned(),
                         path: (*key).to_owned(),
                         mode: None,
                     })
-                    .collect(),
-            ),
+                    .collect()
+            }),
             optional: None,
         }),
         ..Volume::default()
@@ -256,7 +256,8 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
             }),
             ..Volume::default()
         },
-        secret("peer-tls", names.peer_tls_secret(), &["ca.crt", "tls.crt", "tls.key"]),
+        // Whole: a rebuild adds its fence.
+        secret("peer-tls", names.peer_tls_secret(), &[]),
         // The private key beside it is not for members.
         secret("jwt", names.jwt_secret(), &[JWKS]),
     ];

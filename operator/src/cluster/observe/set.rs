@@ -7,7 +7,7 @@ use kvfleet_api::admin::MemberStanding;
 use kvfleet_crds::{cluster::Formation, names::ClusterNames};
 
 use super::{
-    Claim, Member, Observed, claims,
+    Claim, Member, Observed, claims, hibernation,
     members::{named, primary},
 };
 use crate::cluster::shard::{MOST_PODS, replicas};
@@ -27,6 +27,9 @@ pub fn told(recorded: Option<u32>, of_set: Option<u32>) -> Option<u32> {
 /// How many pods there have to be: as many as there are to be, and as many as still belong to the group. A pod goes only after its member
 /// has left, and while it is not known who belongs to the group, none goes.
 pub fn size(observed: &Observed) -> u32 {
+    if hibernation::is_stopped(observed) {
+        return 0;
+    }
     match observed.formation() {
         // Who founds the group is written down, and no other member comes before it runs.
         Formation::Pending | Formation::Intended => observed.size,

@@ -5,10 +5,11 @@
 use kvfleet_api::admin::{MemberStanding, MemberState};
 use kvfleet_crds::cluster::{Formation, MemberStatus};
 
-use super::{group::Group, remake, rollout};
+use super::{group::Group, rebuild, remake, rollout};
 use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
+    hibernation,
     members::{named, primary},
     pod_state::PodState,
     pods::is_outdated,
@@ -67,6 +68,10 @@ pub struct Evidence {
     pub formation: Formation,
     /// Whether a member's data goes with its pod, so that no volume can bring it back.
     pub in_memory: bool,
+    /// Whether all members are to be stopped.
+    pub hibernated: bool,
+    /// What a rebuild calls for.
+    pub rebuild: Option<rebuild::Act>,
     /// The member that status says was told to form the group.
     pub bootstrap: Option<u64>,
     /// The members that status says were chosen.
@@ -126,6 +131,8 @@ impl Evidence {
         Evidence {
             formation: observed.formation(),
             in_memory: observed.cluster.spec.storage.is_in_memory(),
+            hibernated: hibernation::is_stopped(observed),
+            rebuild: rebuild::next(observed),
             bootstrap: shard.and_then(|shard| shard.bootstrap_id.as_ref()?.parse().ok()),
             chosen: chosen.collect(),
             formed_claims: claims::formed(observed),
@@ -236,7 +243,7 @@ impl Evidence {
             let left: Vec<&str> = left.map(|place| place.pod.as_str()).collect();
             return format!(
                 "what was in memory does not come back. {} may still hold records: read those that you need with consistency=any, then delete the \
-                 pods of all members that are left, and the cluster begins again, empty",
+                 pods of all members that are left, and the cluster begins again, empty. Or set spec.rebuild to keep their records",
                 left.join(", ")
             );
         }
@@ -249,8 +256,8 @@ impl Evidence {
             ),
         };
         format!(
-            "bring back the lost volumes{pods}. Keep every volume claim: a volume that comes back completes the data. A KvCluster of another name \
-             starts empty"
+            "bring back the lost volumes{pods}. Keep every volume claim: a volume that comes back completes the data. If they are permanently \
+             lost, spec.rebuild goes on from the survivors. A KvCluster of another name starts empty"
         )
     }
 }

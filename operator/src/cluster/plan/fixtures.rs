@@ -18,6 +18,8 @@ pub(super) fn evidence(formation: Formation, places: &[Option<(u64, MemberState)
     Evidence {
         formation,
         in_memory: false,
+        hibernated: false,
+        rebuild: None,
         bootstrap: None,
         chosen: Vec::new(),
         formed_claims: Vec::new(),

@@ -12,6 +12,7 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
+use super::maintenance::Maintenance;
 use crate::{
     cluster::{
         observe::{
@@ -30,6 +31,7 @@ const LASTING: Duration = Duration::from_secs(30);
 
 /// What the conditions are made from.
 pub struct Findings {
+    maintenance: Maintenance,
     formation: Formation,
     leader: Option<String>,
     /// Whether the leader itself has told what the group is and does.
@@ -112,6 +114,7 @@ impl Findings {
             _ => None,
         };
         Findings {
+            maintenance: Maintenance::of(observed, outcome),
             formation,
             leader: leader.map(|(member, _)| member.pod.clone()),
             is_group_known,
@@ -148,7 +151,8 @@ impl Findings {
 
     /// All four, in the order in which they are shown.
     pub fn observations(&self) -> Vec<Observation> {
-        let (available, progressing, degraded) = (self.available(), self.progressing(), self.degraded());
+        let (mut available, mut progressing, mut degraded) = (self.available(), self.progressing(), self.degraded());
+        self.maintenance.amend(&mut available, &mut progressing, &mut degraded);
         let ready = self.ready(&available, &progressing, &degraded);
         vec![available, progressing, degraded, ready]
     }
@@ -337,7 +341,8 @@ impl Trouble {
 fn held_back(outcome: &Outcome) -> Vec<String> {
     let mut waiting = outcome.differs.clone();
     match &outcome.step {
-        None | Some(Step::Set | Step::Settings | Step::Converged | Step::MarkFormed) => {}
+        None | Some(Step::Set | Step::Settings | Step::Converged | Step::MarkFormed | Step::Hibernate) => {}
+        Some(Step::Rebuild(_)) => waiting.push("spec.rebuild".to_owned()),
         Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.act)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
         Some(Step::Wait(what)) => waiting.push(what.clone()),

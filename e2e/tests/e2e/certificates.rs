@@ -1,0 +1,50 @@
+//! The certificate authority is replaced while clients write.
+
+use std::process::Command;
+
+use anyhow::Result;
+use kvfleet_e2e::{
+    namespace::{Namespace, PATIENCE},
+    probe, wait,
+};
+use serde_json::json;
+
+const CLUSTER: &str = "kvcluster/trusted";
+
+/// On request, and then because its Secret is lost: no restart, no failed write.
+#[test]
+fn the_authority_is_rotated_under_load() -> Result<()> {
+    let namespace = Namespace::new("trust")?;
+    let (probe, acme) = probe::store(&namespace, "trusted", 3, "")?;
+    let containers = || namespace.field_of_pods("app.kubernetes.io/instance=trusted", ".status.containerStatuses[0].containerID");
+    let before = containers()?;
+    let load = probe.load(&acme, "trust", 2, 20)?;
+    let now = String::from_utf8(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?.stdout)?;
+
+    for is_lost in [false, true] {
+        let old = namespace.secret("trusted-ca")?["tls.crt"].clone();
+        if is_lost {
+            namespace.kubectl(&["delete", "secret", "trusted-ca"])?;
+        }
+        // Taking the field out is an edit, after which the Secrets are read at once.
+        let request = json!({ "spec": { "maintenance": { "trustRotatedAt": (!is_lost).then_some(now.trim()) } } });
+        namespace.patch(CLUSTER, &request.to_string())?;
+        let took = wait::until_true("only a new authority is trusted", PATIENCE, || {
+            let new = &namespace.secret("trusted-ca")?["tls.crt"];
+            Ok(*new != old && namespace.secret("trusted-peer-tls")?["ca.crt"] == *new && namespace.condition(CLUSTER, "Ready", "True")?)
+        })?;
+        println!("rotated in {took:?}");
+    }
+    let report = load.report()?;
+    report.assert_sound();
+    assert_eq!(report.failed, 0, "{report:?}");
+    assert_eq!(containers()?, before, "no member was restarted");
+    assert_ne!(namespace.field(CLUSTER, ".status.trust.certificatesExpireAt")?, "");
+
+    // Open connections outlive a rotation: only new ones show that the members accept each other.
+    namespace.kubectl(&["delete", "pod", "trusted-s0-1"])?;
+    wait::until_true("the restarted member reads", PATIENCE, || {
+        Ok(probe.key(&acme.at_pod(&namespace, "trusted-s0-1")?, "GET", "absent", &[])?.status == 404)
+    })?;
+    Ok(())
+}

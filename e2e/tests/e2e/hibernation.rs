@@ -1,0 +1,37 @@
+//! A cluster is stopped and started again while clients write.
+
+use anyhow::Result;
+use kvfleet_e2e::{
+    namespace::{Namespace, PATIENCE},
+    probe, wait,
+};
+
+const CLUSTER: &str = "kvcluster/sleepy";
+
+/// The same members wake on the same claims, with every acknowledged write and with certificates made in the meantime.
+#[test]
+fn a_hibernated_cluster_wakes_as_it_was() -> Result<()> {
+    let namespace = Namespace::new("hibernate")?;
+    let (probe, acme) = probe::store(&namespace, "sleepy", 3, "")?;
+    let claims = || namespace.kubectl(&["get", "pvc", "-o", "jsonpath={.items[*].metadata.uid}"]);
+    let before = (namespace.voters("sleepy")?, claims()?);
+    let load = probe.load(&acme, "sleepy", 2, 25)?;
+
+    namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
+    namespace.told(CLUSTER, "Progressing", "Hibernated", PATIENCE)?;
+    assert_eq!(namespace.field_of_pods("app.kubernetes.io/instance=sleepy", ".metadata.name")?, "");
+    assert_eq!(namespace.told(CLUSTER, "Available", "Hibernated", PATIENCE)?.status, "False");
+    assert!(namespace.condition(CLUSTER, "Degraded", "False")?);
+    namespace.told("tenant/acme", "Ready", "ClusterHibernated", PATIENCE)?;
+    namespace.patch("secret/sleepy-peer-tls", r#"{"stringData":{"tls.crt":"unusable"}}"#)?;
+
+    namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
+    wait::until_true("awake", PATIENCE, || {
+        assert_ne!(namespace.reason(CLUSTER, "Degraded")?, "FormationLost");
+        namespace.condition(CLUSTER, "Ready", "True")
+    })?;
+    namespace.ready("tenant/acme")?;
+    assert_eq!((namespace.voters("sleepy")?, claims()?), before);
+    load.report()?.assert_sound();
+    Ok(())
+}

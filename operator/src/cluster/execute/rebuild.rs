@@ -1,0 +1,121 @@
+//! One step of a rebuild, carried out. Each may be repeated, and status moves on only after it is done. Absent: the decision.
+
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::{
+    Api,
+    api::{DeleteParams, Patch, PatchParams},
+    runtime::events::EventType,
+};
+use kvfleet_api::admin::{MemberState, Rebuild};
+use kvfleet_crds::cluster::{RebuildPhase, RebuildSource};
+use serde_json::json;
+
+use crate::{
+    cluster::{
+        notes::Notes,
+        observe::{Member, Observed},
+        plan::rebuild::Act,
+        shard::shard,
+        status::write::write,
+        validate::Validated,
+    },
+    error::Error,
+    runtime::context::Context,
+};
+
+/// Carries the step out.
+///
+/// # Errors
+/// [`Error::Waits`]; [`Error::Kubernetes`]; [`Error::Member`].
+pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes, act: &Act) -> Result<(), Error> {
+    let record = shard(&observed.status).and_then(|shard| shard.rebuild.as_ref());
+    let order = |source: &RebuildSource| Rebuild {
+        cluster_id: validated.cluster_id.clone(),
+        // No member has the id 0.
+        survivor: source.id.parse().unwrap_or(0),
+        term: source.term,
+    };
+    let phase = match act {
+        Act::Wait(_) => return Ok(()),
+        Act::Choose(_) => RebuildPhase::Fencing,
+        Act::Refuse(_) => {
+            if let Some(source) = record.and_then(|record| record.source.as_ref()) {
+                // Back to the fence of the rebuild before, which at term 0 stops no member.
+                let earlier = Rebuild {
+                    term: source.term.saturating_sub(Rebuild::TERM_STEP),
+                    ..order(source)
+                };
+                let is_fenced = |member: &&Member| {
+                    member
+                        .report
+                        .as_ref()
+                        .is_some_and(|report| report.state == MemberState::Quarantined)
+                };
+                let pods: Vec<String> = observed.members.iter().filter(is_fenced).map(|member| member.pod.clone()).collect();
+                fence(context, validated, &earlier, &pods).await?;
+            }
+            RebuildPhase::Refused
+        }
+        Act::Fence { source, pods } => {
+            fence(context, validated, &order(source), pods).await?;
+            if record.is_none_or(|record| record.phase != RebuildPhase::Fencing) {
+                return Ok(());
+            }
+            RebuildPhase::Rebuilding
+        }
+        Act::Order(source) => {
+            let survivor = observed.members.iter().find(|member| member.pod == source.pod);
+            let (Some(admin), Some(address)) = (&observed.admin, survivor.and_then(|member| member.seen.as_ref()?.address)) else {
+                return Err(Error::Waits(format!("waiting to hear from {}", source.pod)));
+            };
+            let told = admin.rebuild(address, &order(source)).await;
+            return told.map_err(Error::member(format!("rebuild the group at {}", source.pod)));
+        }
+        Act::Complete { .. } => {
+            // The survivor may lack the last settings, and their revision means nothing in its log.
+            notes.settings = None;
+            notes.refusals.forget();
+            context
+                .event(observed.cluster.as_ref(), EventType::Warning, "Rebuilt", "Rebuild", act.to_string())
+                .await;
+            RebuildPhase::Completed
+        }
+    };
+    let mut status = notes.status(&observed.cluster);
+    for shard in &mut status.shards {
+        let Some(record) = &mut shard.rebuild else { continue };
+        (record.phase, record.message) = (phase, act.to_string());
+        match act {
+            Act::Choose(source) => record.source = Some(source.clone()),
+            // By this the Tenants' controller knows that what it has put may be gone.
+            Act::Complete { founder } => shard.bootstrap_id = Some(founder.to_string()),
+            _ => {}
+        }
+    }
+    write(context, &observed.cluster, &mut notes.written, status).await
+}
+
+/// The file first: every pod that starts afterwards reads it. Pods go by name, because one made since the look may be older than the file.
+async fn fence(context: &Context, validated: &Validated, order: &Rebuild, pods: &[String]) -> Result<(), Error> {
+    let namespace = &validated.namespace;
+    // Data in memory goes with its pod, and a group that is formed again begins below any fence.
+    if !validated.spec.storage.is_in_memory() {
+        let (secrets, name) = (
+            Api::<Secret>::namespaced(context.client.clone(), namespace),
+            validated.names.peer_tls_secret(),
+        );
+        // Not server-side apply: the key must outlast the next renewal of the certificates.
+        let patch = Patch::Merge(json!({ "stringData": { Rebuild::fence_file(validated.shard): json!(order).to_string() } }));
+        let written = secrets.patch(&name, &PatchParams::default(), &patch).await;
+        written.map_err(Error::kubernetes(format!("write the fence to Secret {namespace}/{name}")))?;
+    }
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
+    for pod in pods {
+        match api.delete(pod, &DeleteParams::default()).await {
+            Ok(_) => tracing::warn!(namespace, pod, term = order.term, "a pod is restarted to read the fence"),
+            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            Err(error) => return Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
+        }
+    }
+    Ok(())
+}

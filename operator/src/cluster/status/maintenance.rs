@@ -1,0 +1,113 @@
+//! What a hibernation, a rebuild and a rotation of the authority change about the conditions.
+//!
+//! In: the conditions as the members alone explain them. Out: the same, with members that are absent on purpose not called lost. Trouble that
+//! has another cause is never hidden.
+
+use kvfleet_crds::{
+    cluster::RebuildPhase,
+    conditions::{ConditionStatus, Observation, Reason},
+};
+
+use super::rebuild;
+use crate::cluster::{
+    observe::{
+        Member, Observed,
+        hibernation::{self, Phase},
+    },
+    outcome::Outcome,
+    plan::Step,
+};
+
+const ASLEEP: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
+
+pub(super) struct Maintenance {
+    hibernation: Option<Phase>,
+    is_any_pod_ready: bool,
+    is_any_pod_blocked: bool,
+    has_trouble: bool,
+    rebuilding: Option<String>,
+    refusal: Option<String>,
+    rotation: Option<String>,
+}
+
+impl Maintenance {
+    pub(super) fn of(observed: &Observed, outcome: &Outcome) -> Self {
+        let trust = outcome.trust.as_ref().or(observed.status.trust.as_ref());
+        let refused = rebuild::record(observed).filter(|record| record.phase == RebuildPhase::Refused);
+        Maintenance {
+            hibernation: hibernation::phase(observed),
+            is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
+            is_any_pod_blocked: !outcome.obstacles.is_empty(),
+            has_trouble: outcome.trouble.as_ref().is_some_and(|error| !error.is_awaited()),
+            rebuilding: match &outcome.step {
+                Some(Step::Rebuild(act)) => Some(act.to_string()),
+                _ => None,
+            },
+            refusal: refused.map(|record| record.message),
+            rotation: trust.and_then(|trust| trust.rotation.clone()).filter(|_| observed.shard == 0),
+        }
+    }
+
+    pub(super) fn amend(&self, available: &mut Observation, progressing: &mut Observation, degraded: &mut Observation) {
+        let is_idle = progressing.reason == Reason::CONVERGED;
+        let keeps_its_words = self.has_trouble || progressing.reason == Reason::PAUSED;
+        let mut progress = |holds, reason, message: &str| {
+            if !keeps_its_words || is_idle {
+                set(progressing, holds, reason, message);
+            }
+        };
+        let misses_members = [Reason::MEMBER_MISSING, Reason::MEMBERS_UNREACHABLE].contains(&degraded.reason);
+        let is_available = available.status == ConditionStatus::True;
+        match &self.hibernation {
+            Some(Phase::Held(claim)) => {
+                let message =
+                    format!("maintenance.hibernated waits: the volume claim {claim} is being deleted, and its data would go with its pod");
+                progress(true, Reason::HIBERNATING, &message);
+            }
+            Some(phase @ (Phase::Stopping | Phase::Asleep)) => {
+                match phase {
+                    Phase::Asleep => progress(false, Reason::HIBERNATED, ASLEEP),
+                    _ => progress(true, Reason::HIBERNATING, "the members flush their data and stop"),
+                }
+                if !(is_available && self.is_any_pod_ready) {
+                    set(available, false, Reason::HIBERNATED, ASLEEP);
+                }
+                if misses_members {
+                    set(degraded, false, Reason::HEALTHY, "nothing is wrong");
+                }
+            }
+            Some(Phase::Waking)
+                if !self.is_any_pod_blocked && (misses_members || (!is_available && degraded.reason == Reason::HEALTHY)) =>
+            {
+                let message = "the members start after a hibernation";
+                progress(true, Reason::WAKING, message);
+                set(degraded, false, Reason::HEALTHY, "nothing is wrong");
+                if !is_available {
+                    set(available, false, Reason::WAKING, message);
+                }
+            }
+            Some(Phase::Waking) | None => match (&self.rebuilding, &self.rotation) {
+                (Some(message), _) => progress(true, Reason::REBUILDING, message),
+                (_, Some(message)) if is_idle => progress(true, Reason::ROTATING_TRUST, message),
+                _ => {}
+            },
+        }
+        if available.reason == Reason::QUORUM_LOST {
+            available
+                .message
+                .push_str("; if a majority is permanently lost, spec.rebuild goes on from the survivors");
+        }
+        match &self.refusal {
+            Some(refusal) if degraded.status == ConditionStatus::True => {
+                let message = format!("{refusal}. Also: {}", degraded.message);
+                set(degraded, true, Reason::REBUILD_REFUSED, &message);
+            }
+            Some(refusal) => set(degraded, true, Reason::REBUILD_REFUSED, refusal),
+            None => {}
+        }
+    }
+}
+
+fn set(condition: &mut Observation, status: impl Into<ConditionStatus>, reason: Reason, message: &str) {
+    *condition = Observation::new(condition.type_, status, reason, message);
+}

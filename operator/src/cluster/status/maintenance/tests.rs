@@ -1,0 +1,84 @@
+use std::sync::Arc;
+
+use k8s_openapi::jiff::SignedDuration;
+use kvfleet_api::admin::Role;
+use kvfleet_crds::cluster::TrustStatus;
+
+use super::*;
+use crate::cluster::{
+    fixtures,
+    observe::set::size,
+    plan::{evidence::Evidence, plan},
+};
+
+fn running() -> Observed {
+    let mut observed = fixtures::observed("{storage: {size: 1Gi}}");
+    observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
+    for (ordinal, member) in (0..).zip(&mut observed.members) {
+        let role = if ordinal == 0 { Role::Primary } else { Role::Follower };
+        (member.seen, member.report) = (Some(fixtures::pod("hash")), Some(fixtures::report(ordinal, role)));
+    }
+    observed
+}
+
+fn hibernate(observed: &mut Observed, wanted: bool) {
+    Arc::make_mut(&mut observed.cluster).spec.maintenance.hibernated = wanted;
+}
+
+/// The reasons of Available, Progressing and Degraded after one more look.
+fn look(observed: &mut Observed) -> String {
+    let outcome = Outcome {
+        step: Some(plan(&Evidence::of(observed, "hash"))),
+        unavailable_for: Duration::MAX,
+        ..Outcome::default()
+    };
+    observed.status = compose(observed, &outcome, false, &Time(observed.now));
+    let reasons = observed.status.conditions.iter().take(3).map(|condition| condition.reason.as_str());
+    reasons.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn stopped_members_are_not_called_lost_until_they_fail_to_wake() {
+    let mut observed = running();
+    hibernate(&mut observed, true);
+    assert_eq!(look(&mut observed), "QuorumAvailable Hibernating Healthy");
+    for member in &mut observed.members {
+        (member.seen, member.report) = (None, None);
+    }
+    assert_eq!(look(&mut observed), "Hibernated Hibernated Healthy");
+    assert_eq!((size(&observed), plan(&Evidence::of(&observed, "hash"))), (0, Step::Hibernate));
+    hibernate(&mut observed, false);
+    assert_eq!(size(&observed), 3);
+    for _ in 0..2 {
+        assert_eq!(look(&mut observed), "Waking Waking Healthy");
+    }
+    let mut awake = Observed {
+        status: observed.status.clone(),
+        ..running()
+    };
+    assert_eq!(look(&mut awake), "QuorumAvailable Converged Healthy");
+    observed.now += SignedDuration::from_mins(2);
+    assert_eq!(look(&mut observed), "QuorumLost Applying MemberMissing");
+    assert!(observed.status.conditions[0].message.contains("spec.rebuild"));
+}
+
+#[test]
+fn hibernation_waits_for_a_claim_that_is_being_deleted() {
+    let mut observed = running();
+    let mut claim = fixtures::claim("data-prod-s0-0", observed.cluster.metadata.uid.as_deref(), true);
+    Arc::make_mut(&mut claim).metadata.deletion_timestamp = Some(Time(observed.now));
+    observed.claims.push(claim);
+    hibernate(&mut observed, true);
+    assert_eq!(size(&observed), 3);
+}
+
+#[test]
+fn a_rotation_is_progress() {
+    let mut observed = running();
+    observed.status.trust = Some(TrustStatus {
+        authority_expires_at: Time(observed.now),
+        certificates_expire_at: Time(observed.now),
+        rotation: Some("step 1 of 3".to_owned()),
+    });
+    assert_eq!(look(&mut observed), "QuorumAvailable RotatingTrust Healthy");
+}

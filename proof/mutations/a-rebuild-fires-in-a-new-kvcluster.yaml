@@ -1,0 +1,5 @@
+proves: a request left in a manifest is ignored when the KvCluster is made again
+file: operator/src/cluster/status/rebuild.rs
+find: "available.is_empty() ||"
+replace: "available.is_empty() &&"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "a_request_in_a_new_kvcluster"]

@@ -1,0 +1,5 @@
+proves: an authority added to one Secret by hand does not reach the other
+file: operator/src/cluster/plan/trust.rs
+find: "bundles.iter().all("
+replace: "bundles.iter().any("
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "an_authority_added_to_one_secret"]

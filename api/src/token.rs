@@ -33,6 +33,13 @@ pub struct Claims {
     /// Unix seconds; none for a tenant's own token.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub exp: Option<u64>,
+    /// The shard that holds the tenant, and that `tid` counts in. Left out for the first, whose tokens so stay as they were.
+    #[serde(skip_serializing_if = "is_first", default)]
+    pub shard: u32,
+}
+
+fn is_first(shard: &u32) -> bool {
+    *shard == 0
 }
 
 /// The answer of `GET /api/v1/whoami`: what a token is good for.

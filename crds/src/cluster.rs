@@ -287,7 +287,7 @@ pub struct KvClusterSpec {
     pub deletion_protection: bool,
 }
 
-fn shards_rules() -> rules::Rules {
+fn shards_rules() -> Rules {
     let bounded = rules::rule(
         "self >= 1 && self <= 16",
         "shards must be between 1 and 16: for more, make another KvCluster",

@@ -212,6 +212,7 @@ mod tests {
             r#gen: 1,
             iat: 1_790_000_000,
             exp: None,
+            shard: 0,
         }
     }
 

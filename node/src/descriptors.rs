@@ -18,6 +18,8 @@ const STORE_MOST: u64 = 900;
 const FILES_MOST: u64 = 1_024;
 /// Connections of the data port.
 const DATA_MOST: u64 = 8_192;
+/// Connections to members of other shards.
+const RELAY_MOST: u64 = 1_280;
 /// Connections of each other port.
 const OTHER_MOST: u64 = 256;
 /// Health, metrics, admin; the peer port's callers without and with a certificate.
@@ -43,6 +45,8 @@ pub struct Shares {
     pub data: usize,
     /// Connections of each other port; on the peer port this many callers without a certificate and as many with one.
     pub other: usize,
+    /// Connections to members of other shards: what the ports leave, and at least a quarter of what is kept for files and members.
+    pub relay: usize,
 }
 
 impl Shares {
@@ -59,6 +63,7 @@ impl Shares {
             store: count(store),
             data: count(data),
             other: count(other),
+            relay: count(connections.saturating_sub(OTHERS * other + data).clamp(files / 4, RELAY_MOST)),
         }
     }
 
@@ -93,8 +98,14 @@ pub fn raise() -> Result<Shares, TooFewDescriptors> {
     if shares.limit < LEAST {
         return Err(TooFewDescriptors(shares.limit));
     }
-    let Shares { limit, store, data, other } = shares;
-    tracing::info!(limit, store, data, other, "file descriptors are shared out");
+    let Shares {
+        limit,
+        store,
+        data,
+        other,
+        relay,
+    } = shares;
+    tracing::info!(limit, store, data, other, relay, "file descriptors are shared out");
     Ok(shares)
 }
 

@@ -6,6 +6,7 @@
 //! The path is read as it was sent, not as axum would take it apart: a key keeps its double slashes, dot segments and trailing slashes,
 //! and `%2F` in it is a slash. So there is one handler and no router before it, and `route` is the list of resources.
 
+mod elsewhere;
 mod handle;
 mod port;
 mod reply;
@@ -21,4 +22,4 @@ pub use port::Port;
 #[cfg(any(test, fuzzing))]
 pub(crate) use request::fuzzing;
 pub(crate) use server::looks;
-pub use server::{Cut, Server, serve};
+pub use server::{Cut, Server, serve, serve_with_members};

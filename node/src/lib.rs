@@ -28,6 +28,7 @@ pub mod problem;
 pub mod raft;
 pub mod rates;
 mod recency;
+pub mod relay;
 pub mod runtime;
 pub mod shares;
 pub mod standalone;

@@ -56,6 +56,11 @@ impl App {
         self.views.clone()
     }
 
+    /// Whether requests should be sent to this member.
+    pub fn is_ready(&self) -> bool {
+        self.group.readiness().is_ok()
+    }
+
     /// What this member has applied last.
     pub fn latest(&self) -> Arc<View> {
         self.views.latest()

@@ -151,6 +151,7 @@ impl Member {
             r#gen: tenant.config.credential_generation,
             iat: tenant.credential_issued_at,
             exp: None,
+            shard: 0,
         }
     }
 

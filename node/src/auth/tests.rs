@@ -66,6 +66,7 @@ fn claims() -> Claims {
         r#gen: 1,
         iat: 1_700_000_000,
         exp: None,
+        shard: 0,
     }
 }
 

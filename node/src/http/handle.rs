@@ -16,6 +16,7 @@ use hyper::body::Body as _;
 use kvfleet_api::Code;
 
 use super::{
+    elsewhere,
     port::Port,
     reply,
     request::{call::Call, refuse},
@@ -51,6 +52,16 @@ impl Port {
         let outcome = match check_size(&call).and(route) {
             Ok(route) => run(&mut call, route).await,
             Err(failure) => Err(failure),
+        };
+        let outcome = match outcome {
+            Err(failure) if call.elsewhere.is_some() || failure.0.code == Code::RouteNotFound => {
+                match Box::pin(elsewhere::answer(&mut call, label, failure)).await {
+                    // The member that has answered it has counted and logged it.
+                    Ok(response) => return response,
+                    Err(failure) => Err(failure),
+                }
+            }
+            outcome => outcome,
         };
         let mut sent = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
         let (mut response, code) = match outcome {

@@ -1,8 +1,10 @@
 //! What every handler shares.
 
+use std::sync::Arc;
+
 use axum::http::HeaderValue;
 
-use crate::{app::App, auth::Authenticator, metrics::Requests, otlp::Spans};
+use crate::{app::App, auth::Authenticator, metrics::Requests, otlp::Spans, relay::Relay};
 
 /// What the data port serves from. [`Port::answer`] answers a request.
 pub struct Port {
@@ -10,6 +12,8 @@ pub struct Port {
     pub app: App,
     /// Who calls.
     pub auth: Authenticator,
+    /// The way to the tenants of other shards.
+    pub relay: Arc<Relay>,
     /// Where answers are counted.
     pub requests: Requests,
     /// The member's name, for answers that tell who gave them; none when it is no header value.

@@ -5,6 +5,7 @@
 //! going away tells its clients on every answer (`Connection: close`) some time before it closes the door.
 
 mod idle;
+mod members;
 mod streamed;
 
 use std::{
@@ -28,6 +29,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     sync::watch,
 };
@@ -36,7 +38,11 @@ use idle::IdleTimer;
 pub(crate) use idle::looks;
 use streamed::Streamed;
 
-use crate::connections::{Activity, Roster, Seat, Watched};
+use crate::{
+    connections::{Activity, Roster, Seat, Watched},
+    relay::Forwarded,
+    tls::TlsDirectory,
+};
 
 /// How long a request's head may take, and how long a connection may be idle: hyper has one clock for both. Above the 60 s that load
 /// balancers usually keep an idle connection, so that they close it and not we, under a request that is on its way.
@@ -80,6 +86,15 @@ where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
+    serve_with_members(listener, roster, None, answer)
+}
+
+/// The same; with `tls`, a connection that begins with a handshake is a member's, and its requests are [`Forwarded`].
+pub fn serve_with_members<A, F>(listener: TcpListener, roster: Arc<Roster>, tls: Option<TlsDirectory>, answer: A) -> Server
+where
+    A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = Response> + Send + 'static,
+{
     let closing = Arc::new(AtomicBool::new(false));
     let (stop, mut stopped) = watch::channel(Stop::No);
     let (stop, closes) = (Arc::new(stop), Arc::clone(&closing));
@@ -91,7 +106,14 @@ where
                 accepted = roster.accept(&listener) => accepted,
             };
             let number = seat.number();
-            let task = tokio::spawn(connection(stream, answer.clone(), Arc::clone(&closes), stopped.clone(), seat));
+            let task = tokio::spawn(connection(
+                stream,
+                tls.clone(),
+                answer.clone(),
+                Arc::clone(&closes),
+                stopped.clone(),
+                seat,
+            ));
             roster.seated(number, task.abort_handle());
         }
     });
@@ -137,8 +159,14 @@ struct Shared {
     closing: Arc<AtomicBool>,
 }
 
-async fn connection<A, F>(stream: TcpStream, answer: A, closing: Arc<AtomicBool>, mut stopped: watch::Receiver<Stop>, seat: Seat)
-where
+async fn connection<A, F>(
+    stream: TcpStream,
+    tls: Option<TlsDirectory>,
+    answer: A,
+    closing: Arc<AtomicBool>,
+    mut stopped: watch::Receiver<Stop>,
+    seat: Seat,
+) where
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
@@ -146,8 +174,36 @@ where
     if stream.set_nodelay(true).is_err() {
         return;
     }
+    let tls = match tls {
+        None => None,
+        Some(tls) => tokio::select! {
+            biased;
+            is_member = members::begins_with_tls(&stream) => is_member.then_some(tls),
+            () = tokio::time::sleep(HEAD) => return,
+            () = until(&mut stopped, |stop| stop != Stop::No) => return,
+        },
+    };
+    let stream = Watched::new(stream, Arc::clone(seat.activity()));
+    let Some(tls) = tls else {
+        return requests(stream, answer, closing, stopped, seat).await;
+    };
+    let forwarded = move |mut request: Request<Body>| {
+        request.extensions_mut().insert(Forwarded);
+        answer(request)
+    };
+    // Boxed: the connections of clients would carry the room for it.
+    if let Some(stream) = Box::pin(members::accept(stream, &tls)).await {
+        Box::pin(requests(stream, forwarded, closing, stopped, seat)).await;
+    }
+}
+
+async fn requests<S, A, F>(stream: S, answer: A, closing: Arc<AtomicBool>, mut stopped: watch::Receiver<Stop>, seat: Seat)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    A: Fn(Request<Body>) -> F + Send + Sync + 'static,
+    F: Future<Output = Response> + Send + 'static,
+{
     let activity = Arc::clone(seat.activity());
-    let stream = Watched::new(stream, Arc::clone(&activity));
     let shared = Arc::new(Shared { activity, closing });
     let service = service_fn(move |request: Request<Incoming>| {
         let answer = shared.activity.begin().then(|| answer(request.map(Body::new)));

@@ -20,6 +20,7 @@ mod records;
 mod refusals;
 mod scans;
 mod server;
+mod shards;
 mod timestamps;
 mod transfer;
 
@@ -38,6 +39,7 @@ use super::Port;
 use crate::{
     app::tests::{LIMIT, Member},
     metrics::Requests,
+    relay::Relay,
     state::Level,
 };
 
@@ -113,6 +115,7 @@ impl Client {
             requests: Requests::default(),
             name: Some(HeaderValue::from_static("m0")),
             spans: None,
+            relay: Relay::new(0, None, 0),
         });
         Client {
             token: member.token(&acme),

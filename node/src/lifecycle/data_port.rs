@@ -9,10 +9,13 @@ use super::{error::LifecycleError, process::Process};
 use crate::{
     app::App,
     auth::Authenticator,
+    descriptors::Shares,
     history::Feeds,
     http::{self, Port, Server},
     raft::Group,
+    relay::{self, Relay},
     state::Views,
+    tls::TlsDirectory,
 };
 
 /// Serves from here on, on the tenants' threads: the socket, every connection and every request.
@@ -20,21 +23,28 @@ pub(super) fn open(
     process: &Process,
     cluster: ClusterId,
     token_keys: &Path,
+    tls: TlsDirectory,
     group: Group,
     views: Views,
     feeds: Feeds,
-) -> Result<Server, LifecycleError> {
+) -> Result<(Server, Arc<Relay>), LifecycleError> {
     let _entered = process.tenants.enter();
     let (listener, roster) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.roster));
     let auth = Authenticator::open(token_keys, cluster)?;
     let keys = auth.clone();
     group.admit_by(Box::new(move |token| keys.join_grant(token)));
+    let (shard, peer) = (process.config.shard, process.config.addresses.peer.as_ref());
+    let addresses = peer.and_then(|peer| relay::beside(&peer.advertise, shard, process.ports.data.local.port()));
+    let tls = addresses.is_some().then_some(tls);
+    let relay = Relay::new(shard, addresses.zip(tls.clone()), Shares::now().relay);
     let port = Arc::new(Port {
         app: App::new(group, views, feeds),
         auth,
+        relay: Arc::clone(&relay),
         requests: process.requests.clone(),
         name: HeaderValue::try_from(&process.config.name).ok(),
         spans: process.spans.clone(),
     });
-    Ok(http::serve(listener, roster, move |request| Arc::clone(&port).answer(request)))
+    let answer = move |request| Arc::clone(&port).answer(request);
+    Ok((http::serve_with_members(listener, roster, tls, answer), relay))
 }

@@ -30,6 +30,7 @@ pub(super) async fn close(mut open: Open<'_>, signals: &Signals) -> Result<Lock,
     open.member.health.draining();
     open.data_port.close_connections();
     open.feeds.close();
+    open.relay.close();
     tokio::select! {
         () = tokio::time::sleep(open.process.config.drain_delay) => {}
         () = signals.hurry() => tracing::info!("asked again: ending at once"),

@@ -1,5 +1,7 @@
 //! An open member, as blank, running and draining know it.
 
+use std::sync::Arc;
+
 use kvfleet_api::admin::MemberAddress;
 use tokio::{
     sync::{Mutex, mpsc},
@@ -7,7 +9,7 @@ use tokio::{
 };
 
 use super::{admin_port::AdminPort, disk_watch::DiskWatch, duties::Duties, error::LifecycleError, process::Process, temporary::Temporary};
-use crate::{admin::Member, data_dir::DataDir, history::Feeds, http::Server, peer::Transport, storage::Looking};
+use crate::{admin::Member, data_dir::DataDir, history::Feeds, http::Server, peer::Transport, relay::Relay, storage::Looking};
 
 /// A member whose stores are open and whose ports serve.
 pub(super) struct Open<'a> {
@@ -20,6 +22,8 @@ pub(super) struct Open<'a> {
     pub(super) data_port: Server,
     /// Ended before the data port is: they would hold it open.
     pub(super) feeds: Feeds,
+    /// Closed with them, for the feeds that it forwards.
+    pub(super) relay: Arc<Relay>,
     /// What goes on beside serving; ends with the member.
     pub(super) tasks: JoinSet<()>,
     pub(super) _admin_port: AdminPort,

@@ -85,7 +85,7 @@ async fn provide(open: &Open<'_>) -> std::convert::Infallible {
         let Some((key, directory)) = &open.duties.credentials else {
             continue;
         };
-        let token = provision::token(key, cluster, &status);
+        let token = provision::token(key, cluster, open.process.config.shard, &status);
         match directory {
             Some(directory) => {
                 if let Err(error) = provision::write_token(directory, &status.name, &token) {

@@ -128,8 +128,8 @@ async fn open_locked(
     let disk = DiskSpace::new(data_dir.path(), config.disk_reserve, feeds.clone(), transport.clone());
     let used = Used::watch(data_dir.path().to_owned()).map_err(LifecycleError::no_thread("the disk"))?;
     figures::show(&process.figures, &member, transport.clone(), disk.clone(), used, flushes.clone());
-    let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
-    let data_port = data_port::open(process, identity.cluster, &token_keys, group.clone(), views, feeds.clone())?;
+    let admin_port = admin_port::open(&ports.admin, tls.clone(), admin::router(member.clone()))?;
+    let (data_port, relay) = data_port::open(process, identity.cluster, &token_keys, tls, group.clone(), views, feeds.clone())?;
     let disk_watch = DiskWatch::start(disk, group.clone(), data_port.cutter()).map_err(LifecycleError::no_thread("the disk"))?;
     let flush_watch = flushes.start().map_err(LifecycleError::no_thread("the storage engine"))?;
 
@@ -159,6 +159,7 @@ async fn open_locked(
         itself,
         data_port,
         feeds,
+        relay,
         tasks,
         _admin_port: admin_port,
         duties,

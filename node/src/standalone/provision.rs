@@ -113,7 +113,7 @@ pub async fn put_all(group: &Group, views: &Views, wanted: &Wanted) -> Result<()
 }
 
 /// The token of a tenant in force, for reading and writing.
-pub fn token(signer: &Signer, cluster: ClusterId, status: &TenantStatus) -> String {
+pub fn token(signer: &Signer, cluster: ClusterId, shard: u32, status: &TenantStatus) -> String {
     signer.sign(&Claims {
         iss: cluster.to_string(),
         sub: status.name.clone(),
@@ -122,6 +122,7 @@ pub fn token(signer: &Signer, cluster: ClusterId, status: &TenantStatus) -> Stri
         r#gen: status.config.credential_generation,
         iat: status.credential_issued_at,
         exp: None,
+        shard,
     })
 }
 

@@ -239,6 +239,11 @@ impl Upload {
         }
     }
 
+    /// The body as it was sent, for another member to read.
+    pub(in crate::http) fn unread(&mut self) -> Body {
+        std::mem::take(&mut self.body)
+    }
+
     /// For calls that take no body: an empty one.
     pub(in crate::http) async fn none(&mut self) -> Result<(), Failure> {
         self.coding = Ok(None);

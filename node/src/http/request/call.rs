@@ -49,6 +49,8 @@ pub(in crate::http) struct Call {
     pub(in crate::http) local: Option<Option<Duration>>,
     /// Whose memory a large answer may take to be compressed, once that is known.
     pub(in crate::http) reader: Option<TenantId>,
+    /// The token, if it is genuine and names another shard.
+    pub(in crate::http) elsewhere: Option<Arc<Claims>>,
 }
 
 impl Call {
@@ -63,6 +65,7 @@ impl Call {
             tenant: None,
             local: None,
             reader: None,
+            elsewhere: None,
         }
     }
 
@@ -88,6 +91,11 @@ impl Call {
 
     pub(in crate::http) fn claims(&mut self) -> Result<Arc<Claims>, Failure> {
         let claims = claims(&self.port.auth, self.headers())?;
+        if claims.shard != self.port.relay.shard() {
+            // Its numbers mean another tenant here, so no handler gets it. Each begins with this call, and leaves the body to be forwarded.
+            self.elsewhere = Some(claims);
+            return Err(Failure::new(Code::TokenInvalid, "the token is for another shard"));
+        }
         self.tenant = Some(TenantId(claims.tid));
         Ok(claims)
     }

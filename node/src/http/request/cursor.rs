@@ -21,6 +21,14 @@ const AFTER_PREFIX: u8 = 2;
 /// Bytes of the digest that are kept.
 const DIGEST: usize = 12;
 
+/// The tenant as its cursors name it: with its shard. Those of the first shard stay as earlier programs gave them out.
+pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
+    match shard {
+        0 => tenant.to_owned(),
+        _ => format!("{tenant}/{shard}"),
+    }
+}
+
 /// The cursor after what was reached in this scan of this tenant.
 pub(in crate::http) fn after(tenant: &str, range: &ScanRange, reached: &Reached) -> String {
     let (form, last) = match reached {

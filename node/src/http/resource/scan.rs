@@ -58,7 +58,7 @@ pub(in crate::http) async fn scan(call: &mut Call, tenant: String) -> Result<Res
     check(&range)?;
     let deadline = call.deadline()?;
 
-    let owner = principal.claimed_name().to_owned();
+    let owner = cursor::owner(principal.claimed_name(), call.port.relay.shard());
     let mut page_range = range.clone();
     if let Some(text) = resumed {
         page_range = page_range.after(cursor::parse(&owner, &range, &text)?);

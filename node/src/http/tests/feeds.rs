@@ -175,6 +175,7 @@ async fn a_start_that_is_not_kept_is_gone() {
         requests: Requests::default(),
         name: client.port.name.clone(),
         spans: None,
+        relay: Arc::clone(&client.port.relay),
     };
     let client = Client {
         port: Arc::new(port),

@@ -98,6 +98,7 @@ async fn a_feed_of_a_replaced_member_misses_nothing() {
         r#gen: tenant.config.credential_generation,
         iat: tenant.credential_issued_at,
         exp: None,
+        shard: 0,
     }));
     // Its own history begins at 6, as after a copy of the state.
     let (_own, feeds) = keep(fleet.group(0), &fleet.home(0), 6, 9);

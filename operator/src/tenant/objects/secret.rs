@@ -44,6 +44,7 @@ pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
         r#gen: placed.config.credential_generation,
         iat: placed.credential_issued_at,
         exp: None,
+        shard: 0,
     });
     let entry = |key: &str, value: &str| (key.to_owned(), ByteString(value.as_bytes().to_vec()));
     let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());

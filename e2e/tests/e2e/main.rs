@@ -16,6 +16,7 @@ mod rebuild;
 mod refusals;
 mod rollouts;
 mod scaling;
+mod shards;
 mod tenancy;
 mod tenants;
 mod tokens;

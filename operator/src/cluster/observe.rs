@@ -61,6 +61,8 @@ pub struct Observed {
 #[derive(Clone)]
 pub struct Sibling {
     pub shard: u32,
+    /// Whether it comes before the observed one, and its rollout is not over.
+    pub is_rolling: bool,
     pub members: Vec<Member>,
     pub claims: Vec<Claim>,
 }

@@ -21,6 +21,7 @@ use super::{
     objects::build,
     observe::{Observed, Sibling, claims, fetch::fetch},
     outcome::Outcome,
+    plan::rollout::is_rolling,
     status::{
         merge::{Part, merge},
         news, report,
@@ -65,10 +66,18 @@ impl Shards {
         let count = count::running(cluster, &before, &context.caches.claims(&key(&**cluster)));
         let seen = self.fetch(context, cluster, count).await;
         let (mut looks, mut parts) = (Vec::new(), Vec::new());
+        let mut rolling = None;
         for (mut observed, notes) in seen.into_iter().zip(&mut self.notes) {
             notes.written.clone_from(&self.written);
+            for other in &mut observed.others {
+                other.is_rolling = rolling == Some(other.shard);
+            }
             let wanted = validate(&observed, &context.config).map(|validated| (build(&validated), validated));
+            let hash = wanted.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
             let mut outcome = Box::pin(apply(context, &mut observed, wanted, notes)).await;
+            if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
+                rolling.get_or_insert(observed.shard);
+            }
             outcome.trouble = outcome
                 .trouble
                 .take()
@@ -114,6 +123,7 @@ fn introduce(seen: &mut [Observed]) {
     let id = claims::cluster_id(first).ok();
     let sibling = |observed: &Observed| Sibling {
         shard: observed.shard,
+        is_rolling: false,
         members: observed.members.clone(),
         claims: observed.claims.clone(),
     };
@@ -140,3 +150,6 @@ fn is_added(observed: &Observed) -> bool {
             Formation::Formed => false,
         }
 }
+
+#[cfg(test)]
+mod tests;

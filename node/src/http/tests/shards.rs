@@ -38,7 +38,7 @@ impl Shards {
     }
 
     async fn with(answer: impl Fn(Arc<Port>, Request) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static) -> Self {
-        let (near, far) = tokio::join!(Client::levelled(), Client::levelled());
+        let (near, far) = tokio::join!(Box::pin(Client::levelled()), Box::pin(Client::levelled()));
         let directory = near.member.home().join("tls");
         certificates::write(&directory, CLUSTER, &[]).unwrap();
         let tls = TlsDirectory::open(&directory, CLUSTER).unwrap();

@@ -19,7 +19,7 @@ use crate::{
 ///
 /// # Errors
 /// The first refusal; what comes after it is left for the next time.
-pub async fn apply(context: &Context, objects: &Objects) -> Result<(), Error> {
+pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(), Error> {
     let Objects {
         service_account,
         config_map,
@@ -31,15 +31,18 @@ pub async fn apply(context: &Context, objects: &Objects) -> Result<(), Error> {
         stateful_set: _,
         spec_hash: _,
     } = objects;
-    if let Some(service_account) = service_account {
+    // What the whole cluster shares is applied with its first shard.
+    if let (0, Some(service_account)) = (shard, service_account) {
         apply_object(context, service_account.clone()).await?;
     }
     apply_object(context, config_map.clone()).await?;
-    if let Some(network_policy) = network_policy {
+    if let (0, Some(network_policy)) = (shard, network_policy) {
         apply_object(context, network_policy.clone()).await?;
     }
     apply_object(context, disruption_budget.clone()).await?;
-    apply_object(context, peers_service.clone()).await?;
+    if shard == 0 {
+        apply_object(context, peers_service.clone()).await?;
+    }
     Ok(())
 }
 

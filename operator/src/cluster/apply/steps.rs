@@ -44,7 +44,7 @@ pub async fn take(
         settings: is_formed && validated.members > 0 && settings::differ(validated, &notes.settings),
     };
     if going.is_ok() {
-        going = Box::pin(objects::apply(context, &objects)).await;
+        going = Box::pin(objects::apply(context, observed.shard, &objects)).await;
     }
     if going.is_ok() {
         let differs = Box::pin(set::differs(context, &objects.stateful_set, observed.set.as_ref())).await;
@@ -66,7 +66,7 @@ pub async fn take(
     if is_formed && outcome.settings.is_none() {
         outcome.settings = settings::in_force(observed, &notes.settings).err();
     }
-    if is_prepared {
+    if is_prepared && observed.shard == 0 {
         going = going.and(Box::pin(objects::publish(context, &objects)).await);
     }
     // The set's controller may lag, and make a pod from the template before: its file stays while any pod is to come.

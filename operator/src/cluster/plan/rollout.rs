@@ -48,14 +48,30 @@ pub fn stuck_message(observed: &Observed) -> Option<String> {
 
 /// Why no restart may begin, for people.
 pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
-    stuck_message(observed).or_else(|| {
+    stuck_message(observed).or_else(|| turn(observed, hash)).or_else(|| {
         let window = observed.cluster.spec.maintenance.window.as_ref()?;
-        let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
-        (pods.any(|pod| is_outdated(observed, pod, hash)) && is_window_closed(observed)).then(|| {
+        (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
             let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
             format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}): remove the field to restart now")
         })
     })
+}
+
+/// Shards roll in turn, so that a template that fails costs one member of the cluster.
+fn turn(observed: &Observed, hash: &str) -> Option<String> {
+    let earlier = observed.others.iter().find(|other| other.is_rolling)?;
+    has_outdated(observed, hash).then(|| format!("the rollout waits until that of shard {} is over", earlier.shard))
+}
+
+/// Whether the shards after this one have to wait.
+pub fn is_rolling(observed: &Observed, hash: &str) -> bool {
+    let is_restarting = recorded(observed).is_some_and(|rollout| rollout.restarting.is_some());
+    is_restarting || stuck(observed).is_some() || has_outdated(observed, hash)
+}
+
+fn has_outdated(observed: &Observed, hash: &str) -> bool {
+    let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+    pods.any(|pod| is_outdated(observed, pod, hash))
 }
 
 fn is_window_closed(observed: &Observed) -> bool {
@@ -68,7 +84,8 @@ pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> 
     let rollout = recorded(observed)?;
     let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
     let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| made_from(member, hash).is_some());
-    (stuck(observed).is_some() || (!has_begun && is_window_closed(observed))).then_some(last_good)
+    let waits = is_window_closed(observed) || turn(observed, hash).is_some();
+    (stuck(observed).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 
 /// The record after this look. `obstacles` lend their words to a failure.

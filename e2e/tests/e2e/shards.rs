@@ -1,0 +1,51 @@
+//! A cluster gets a second shard while clients write.
+
+use anyhow::Result;
+use kvfleet_e2e::{
+    manifest,
+    namespace::Namespace,
+    probe::{self, Credentials},
+};
+
+/// 1 → 2 shards under load: nothing is lost or restarted, a new tenant goes to the new shard, and every pod answers for both tenants.
+#[test]
+fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() -> Result<()> {
+    let namespace = Namespace::new("shards")?;
+    let (probe, acme) = probe::store(&namespace, "wide", 3, "")?;
+    let untouched = || -> Result<_> {
+        Ok((
+            namespace.field_of_pods("kvfleet.dev/shard=0", ".metadata.uid")?,
+            namespace.field("tenant/acme", ".status.conditions[*].lastTransitionTime")?,
+            namespace.field("kvcluster/wide", ".status.conditions[?(@.type=='Available')].lastTransitionTime")?,
+            Credentials::of(&namespace, "acme")?.token,
+        ))
+    };
+    let before = untouched()?;
+    let load = probe.load(&acme, "growth", 4, 15)?;
+
+    namespace.patch("kvcluster/wide", r#"{"spec":{"shards":2}}"#)?;
+    namespace.apply(&manifest::tenant("second", "wide", ""))?;
+    namespace.ready("tenant/second")?;
+    namespace.ready("kvcluster/wide")?;
+    assert_eq!(namespace.field("tenant/second", ".status.shard")?, "1");
+    load.report()?.assert_sound();
+    assert_eq!(untouched()?, before);
+
+    // Both have the id 1, each on its shard.
+    let second = Credentials::of(&namespace, "second")?;
+    for pod in (0..6).map(|number| format!("wide-s{}-{}", number / 3, number % 3)) {
+        for (name, tenant) in [("acme", &acme), ("second", &second)] {
+            let put = probe.key(&tenant.at_pod(&namespace, &pod)?, "PUT", &pod, &["--body", name])?;
+            assert_eq!(put.status, 201, "{name} at {pod}: {put:?}");
+            assert_eq!(probe.key(tenant, "GET", &pod, &[])?.body, name);
+        }
+    }
+
+    // The member that a pod forwards to goes.
+    let load = probe.load(&second.at_pod(&namespace, "wide-s0-1")?, "forwarded", 4, 8)?;
+    namespace.kubectl(&["delete", "pod", "wide-s1-1", "--wait=false"])?;
+    let report = load.report()?;
+    println!("forwarded while a member went: {report:?}");
+    report.assert_sound();
+    Ok(())
+}

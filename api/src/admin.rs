@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 /// In a call, the epoch of the operator that makes it; in the answer, the highest that the member has seen. A write below that is refused.
 pub const EPOCH_HEADER: &str = "kv-epoch";
 
+/// The shard that a call is meant for. A member of another refuses it.
+pub const SHARD_HEADER: &str = "kv-shard";
+
 /// Ids travel as decimal strings: JSON numbers lose bits above 2^53.
 pub mod id_string {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};

@@ -8,7 +8,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use kvfleet_api::{
     Code, Problem,
-    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, Settings, SettingsStatus},
+    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings, SettingsStatus},
     path,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
@@ -113,6 +113,7 @@ impl Error {
 pub struct AdminClient {
     http: reqwest::Client,
     fence: Option<Arc<dyn Fence>>,
+    shard: Option<u32>,
 }
 
 impl AdminClient {
@@ -136,7 +137,18 @@ impl AdminClient {
             .no_proxy()
             .build()
             .map_err(TlsError::Client)?;
-        Ok(AdminClient { http, fence: None })
+        Ok(AdminClient {
+            http,
+            fence: None,
+            shard: None,
+        })
+    }
+
+    /// The same client for the members of one shard: an address may have passed to a pod of another, whose certificate is as good.
+    #[must_use]
+    pub fn in_shard(mut self, shard: u32) -> Self {
+        self.shard = Some(shard);
+        self
     }
 
     /// The same client, whose every call carries the fence's epoch and whose writes ask it first.
@@ -306,6 +318,9 @@ impl AdminClient {
             if !method.is_safe() {
                 request = request.timeout(fence.time_to_write().ok_or(Error::Fenced)?.min(TIMEOUT));
             }
+        }
+        if let Some(shard) = self.shard {
+            request = request.header(SHARD_HEADER, shard);
         }
         if let Some(body) = body {
             request = request.json(body);

@@ -16,6 +16,7 @@ mod rebuild;
 mod router;
 mod server;
 mod settings;
+mod shard;
 mod stats;
 mod tenants;
 

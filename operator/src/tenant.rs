@@ -13,6 +13,7 @@ mod figures;
 pub mod finalizer;
 #[cfg(test)]
 mod fixtures;
+mod loads;
 mod members;
 mod metrics;
 mod names;
@@ -24,6 +25,7 @@ mod rejection;
 mod resolve;
 mod rotation;
 mod rounds;
+mod route;
 mod secrets;
 mod shared;
 mod signers;

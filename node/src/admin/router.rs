@@ -15,7 +15,7 @@ use super::{
     epoch::{self, Epoch},
     failure, formation,
     member::Member,
-    members, membership, rebuild, settings, stats, tenants,
+    members, membership, rebuild, settings, shard, stats, tenants,
 };
 use crate::{
     metrics,
@@ -45,6 +45,7 @@ pub fn router(member: Member) -> Router {
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
         .layer(middleware::from_fn_with_state(Epoch::open(&member.data_dir), epoch::check))
+        .layer(middleware::map_request_with_state(member.identity.shard, shard::check))
         .layer(DefaultBodyLimit::max(BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
         .layer(middleware::map_response(problem::in_every_error))

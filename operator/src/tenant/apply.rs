@@ -38,7 +38,7 @@ pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fe
     let report = &mut outcome.report;
     let found = match (&fetched.cluster, &report.placed) {
         (Some(cluster), Some(placed)) if report.acceptance != Acceptance::Paused => {
-            let work = write(shared, tenant, names, cluster, placed, known);
+            let work = write(shared, tenant, names, cluster, report.shard, placed, known);
             let found = shared.bindings.with(&names.namespace, work).await;
             if matches!(found, Ok(CredentialsState::Written)) {
                 report.token = Some(rotation::delivered(tenant, placed, Timestamp::now()));
@@ -81,6 +81,7 @@ async fn write(
     tenant: &Tenant,
     names: &Names,
     cluster: &KvCluster,
+    shard: u32,
     placed: &TenantStatus,
     known: &mut KnownSecret,
 ) -> Result<CredentialsState, Error> {
@@ -102,6 +103,7 @@ async fn write(
             cluster_id,
             endpoint: &names.endpoint,
             placed,
+            shard,
         },
         &signer,
     );

@@ -6,13 +6,9 @@ use std::collections::HashMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
-use kvfleet_crds::{
-    KvCluster,
-    cluster::Tenancy,
-    conditions::{ConditionType, find},
-};
+use kvfleet_crds::{KvCluster, cluster::Tenancy};
 
-use super::shared::Shared;
+use super::{route, shared::Shared};
 use crate::runtime::key::Key;
 
 /// What was seen of each cluster last.
@@ -30,6 +26,12 @@ struct Sight {
     is_hibernated: bool,
     is_going: bool,
     cluster_id: Option<String>,
+    shards: Vec<ShardSight>,
+}
+
+#[derive(PartialEq)]
+struct ShardSight {
+    is_stuck: bool,
     /// The member that formed the group: another one has formed another group, whose log begins again.
     founder: Option<String>,
     available: Option<String>,
@@ -47,9 +49,17 @@ impl Concerns {
             return false;
         }
         shared.signers.forget(key);
-        let group = |sight: &Sight| (sight.uid.clone(), sight.founder.clone());
+        let group = |sight: &Sight| {
+            (
+                sight.uid.clone(),
+                sight.shards.iter().map(|shard| shard.founder.clone()).collect::<Vec<_>>(),
+            )
+        };
         if before.map(group) != Some(group(&sight)) {
             shared.forget(key);
+        }
+        if before.map(|before| &before.uid) != Some(&sight.uid) {
+            shared.loads.forget(key);
         }
         match cluster {
             Some(_) => self.seen.insert(key.clone(), sight),
@@ -65,7 +75,6 @@ impl Concerns {
 impl Sight {
     fn of(cluster: Option<&KvCluster>) -> Self {
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
-        let available = status.and_then(|status| find(&status.conditions, ConditionType::AVAILABLE));
         Sight {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| cluster.spec.tenancy.clone()),
@@ -73,7 +82,25 @@ impl Sight {
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
             is_going: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
             cluster_id: status.and_then(|status| status.cluster_id.clone()),
-            founder: status.and_then(|status| status.shards.iter().find_map(|shard| shard.bootstrap_id.clone())),
+            shards: cluster
+                .into_iter()
+                .flat_map(|cluster| route::shards(cluster).map(|shard| ShardSight::of(cluster, shard)))
+                .collect(),
+        }
+    }
+}
+
+impl ShardSight {
+    fn of(cluster: &KvCluster, index: u32) -> Self {
+        let own = cluster
+            .status
+            .iter()
+            .flat_map(|status| &status.shards)
+            .find(|shard| shard.index == index);
+        let available = route::available(cluster, index);
+        ShardSight {
+            is_stuck: route::is_stuck(cluster, index),
+            founder: own.and_then(|shard| shard.bootstrap_id.clone()),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }

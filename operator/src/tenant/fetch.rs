@@ -9,16 +9,14 @@ use std::{
 
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_api::tenant::TenantStatus;
-use kvfleet_crds::{
-    KvCluster, Tenant,
-    conditions::{ConditionStatus, ConditionType, Reason, find},
-};
+use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{
     consent::Consent,
     members::Members,
     names::Names,
     rejection::Rejection,
+    route::{self, Found},
     shared::Shared,
     turns::{Pass, Turn},
     validate::Recorded,
@@ -52,7 +50,7 @@ pub enum Group {
     },
     /// They answer.
     Reached {
-        /// Whom to ask.
+        /// Whom to ask: the shard that holds the name, if one does.
         members: Members,
         /// What they hold under the tenant's name.
         stored: Option<Box<TenantStatus>>,
@@ -83,6 +81,16 @@ impl Group {
             Group::Unreachable { again, .. } | Group::Busy { again } => Some(*again),
             // That the cluster is available again is watched.
             Group::Unavailable(_) | Group::Reached { .. } => None,
+        }
+    }
+
+    /// The shard that holds the name.
+    pub fn shard(&self) -> Option<u32> {
+        match self {
+            Group::Reached {
+                members, stored: Some(_), ..
+            } => Some(members.shard()),
+            _ => None,
         }
     }
 
@@ -144,7 +152,7 @@ fn was_placed(shared: &Shared, tenant: &Tenant, names: &Names) -> bool {
 }
 
 async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvCluster) -> Group {
-    if let Err(why) = availability(cluster) {
+    if let Some(why) = route::obstacle(cluster, tenant) {
         return Group::Unavailable(why);
     }
     let turns = &shared.turns;
@@ -153,12 +161,13 @@ async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvClus
         Turn::Waits(again) => return Group::Busy { again },
         Turn::Closed(why, again) => return Group::Unreachable { why, again },
     };
-    match ask(shared, names, cluster).await {
-        Ok((members, stored)) => {
+    match route::find_name(&shared.context, cluster, tenant, &names.tenant).await {
+        Ok(Found::Unknown(why)) => Group::Unavailable(why),
+        Ok(Found::At(members, stored)) => {
             turns.answered(&names.cluster);
             Group::Reached {
                 members,
-                stored: stored.map(Box::new),
+                stored,
                 _pass: pass,
             }
         }
@@ -167,32 +176,6 @@ async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvClus
             let again = turns.asked_in_vain(&names.cluster, &why, Instant::now());
             Group::Unreachable { why, again }
         }
-    }
-}
-
-async fn ask(shared: &Shared, names: &Names, cluster: &KvCluster) -> Result<(Members, Option<TenantStatus>), Error> {
-    let members = Members::of(&shared.context, cluster).await?;
-    let name = names.tenant.as_str();
-    let stored = members
-        .ask(
-            "read the tenant",
-            |client, address| async move { client.tenant(address, name).await },
-        )
-        .await?;
-    Ok((members, stored))
-}
-
-/// Whether the members can be expected to answer: the KvCluster's own reconciliation asks them anyway, so no Tenant has to find it out.
-///
-/// # Errors
-/// Why they cannot.
-pub fn availability(cluster: &KvCluster) -> Result<(), String> {
-    let status = cluster.status.as_ref();
-    let name = cluster.name_any();
-    match status.and_then(|status| find(&status.conditions, ConditionType::AVAILABLE)) {
-        Some(available) if available.status == ConditionStatus::True.as_str() => Ok(()),
-        Some(available) => Err(format!("the KvCluster {name} is not available: {}", available.message)),
-        None => Err(format!("the KvCluster {name} is new")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The members of a Tenant's cluster: whom to ask, and in which order.
+//! The members of one shard of a Tenant's cluster: whom to ask, and in which order.
 //!
 //! In: the pods and the operator's certificate. Out: the first answer that settles a question, and what every member says of itself. Any
 //! member may be asked anything, so a question moves on from one that cannot be reached. Absent: what to ask.
@@ -11,7 +11,7 @@ use std::{
 use futures::future;
 use kvfleet_api::admin::MemberReport;
 use kvfleet_client::admin::{self, AdminClient};
-use kvfleet_crds::KvCluster;
+use kvfleet_crds::{KvCluster, names::ClusterNames};
 
 use crate::{
     error::Error,
@@ -29,6 +29,7 @@ const ENOUGH: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
 pub struct Members {
+    shard: u32,
     client: AdminClient,
     ports: Vec<MemberPort>,
 }
@@ -38,20 +39,29 @@ impl Members {
     ///
     /// # Errors
     /// [`Error::Waits`] when there are none, or no certificate to ask them with.
-    pub async fn of(context: &Context, cluster: &KvCluster) -> Result<Self, Error> {
-        let client = context.admins.of(cluster).await?;
+    pub async fn of(context: &Context, cluster: &KvCluster, shard: u32) -> Result<Self, Error> {
+        let client = context.admins.of(cluster).await?.in_shard(shard);
         let key = key(cluster);
         let mut ports: Vec<MemberPort> = context.caches.pods(&key).iter().filter_map(|pod| member_port(pod)).collect();
+        let prefix = format!("{}-", ClusterNames::new(&key.1).stateful_set(shard));
+        ports.retain(|(pod, ..)| pod.starts_with(&prefix));
         if ports.is_empty() {
-            return Err(Error::Waits(format!("no pod of the KvCluster {} has an address yet", key.1)));
+            return Err(Error::Waits(format!(
+                "no pod of shard {shard} of the KvCluster {} has an address yet",
+                key.1
+            )));
         }
         let primary = cluster
             .status
             .iter()
             .flat_map(|status| &status.shards)
-            .find_map(|shard| shard.primary.as_deref());
+            .find_map(|own| own.primary.as_deref().filter(|_| own.index == shard));
         sort(&mut ports, primary);
-        Ok(Members { client, ports })
+        Ok(Members { shard, client, ports })
+    }
+
+    pub fn shard(&self) -> u32 {
+        self.shard
     }
 
     /// Asks one member after the other until the question is settled.

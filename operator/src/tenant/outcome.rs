@@ -30,6 +30,8 @@ pub struct Report {
     pub acceptance: Acceptance,
     /// The tenant as the log has it for this very Tenant, perhaps with an earlier generation.
     pub placed: Option<Box<placed::TenantStatus>>,
+    /// The shard whose log that is.
+    pub shard: u32,
     /// Whether `placed` is this generation, and which members do not enforce it yet.
     pub progress: Progress,
     /// How the Secret stands.
@@ -90,6 +92,7 @@ impl Outcome {
             report: Report {
                 acceptance,
                 placed,
+                shard: 0,
                 progress: Progress::NotPlaced,
                 credentials: keep_credentials(tenant, names),
                 token: None,

@@ -24,6 +24,7 @@ use super::{
     rejection::Rejection,
     resolve,
     rotation::{self, Tokens},
+    route,
     shared::Shared,
     validate::{Validated, with_limits},
 };
@@ -67,7 +68,11 @@ pub async fn place(
     fetched: &Fetched,
     verdict: Result<Validated, Rejection>,
 ) -> Option<Outcome> {
-    let found = |acceptance, placed| Some(Outcome::new(acceptance, placed, tenant, names));
+    let found = |acceptance, placed| {
+        let mut outcome = Outcome::new(acceptance, placed, tenant, names);
+        outcome.report.shard = fetched.group.shard().unwrap_or_default();
+        Some(outcome)
+    };
     // The finalizer is there before the data can be.
     if let Err(error) = finalizer::follow(&shared.context.client, tenant).await {
         return Some(Outcome::stopped(error, tenant, names));
@@ -88,6 +93,13 @@ pub async fn place(
         Group::Busy { .. } => return None,
         Group::Reached { members, stored, .. } => (members, stored.as_deref()),
     };
+    let members = &match stored {
+        Some(_) => members.clone(),
+        None => match route::assign(shared, cluster, tenant, names).await {
+            Ok(members) => members,
+            Err(error) => return Some(Outcome::stopped(error, tenant, names)),
+        },
+    };
     let tokens = rotation::wanted(tenant, stored, Timestamp::now());
     match settle(shared, tenant, names, cluster, &Wanted { validated, tokens }, members, stored).await {
         Err(error) => Some(Outcome::stopped(error, tenant, names)),
@@ -101,6 +113,7 @@ pub async fn place(
             let is_rotation_postponed = Tokens::of(&status) != tokens;
             let mut outcome = Outcome::new(Acceptance::Accepted, Some(status), tenant, names);
             outcome.is_rotation_postponed = is_rotation_postponed;
+            outcome.report.shard = members.shard();
             outcome.over_quota = over_quota;
             outcome.report.progress = match behind.is_empty() {
                 true => Progress::InForce,
@@ -147,6 +160,7 @@ async fn reject(
         });
     }
     let mut outcome = Outcome::new(Acceptance::Rejected(rejection), placed, tenant, names);
+    outcome.report.shard = fetched.group.shard().unwrap_or_default();
     (outcome.report.again, outcome.is_rotation_postponed) = (again, is_rotation_postponed);
     Some(outcome)
 }
@@ -351,15 +365,16 @@ async fn put(members: &Members, name: &str, config: &TenantConfig) -> Result<Ten
 /// it.
 async fn behind(shared: &Shared, tenant: &Tenant, cluster: &Key, members: &Members, revision: u64) -> Vec<String> {
     let begun = Instant::now();
+    let shard = &(cluster.clone(), members.shard());
     let (mut pause, longest) = PAUSE;
     loop {
-        let standing = shared.standings.get(cluster, revision, Instant::now(), || members.reports()).await;
+        let standing = shared.standings.get(shard, revision, Instant::now(), || members.reports()).await;
         let behind = standing.behind(revision);
         if behind.is_empty() {
             return behind;
         }
         if !standing.is_whole() || begun.elapsed() >= PATIENCE {
-            shared.awaited.add(cluster, ObjectRef::from_obj(tenant), revision);
+            shared.awaited.add(shard, ObjectRef::from_obj(tenant), revision);
             return behind;
         }
         // Members tell no one when they apply: looking is the only way.

@@ -14,6 +14,7 @@ use kube::runtime::reflector::ObjectRef;
 use super::{
     concerns::Concerns,
     shared::Shared,
+    standing::ShardKey,
     survey::{Surveyed, follow, survey},
 };
 use crate::{
@@ -35,7 +36,7 @@ enum Task {
     /// Compare a cluster's tenants with the Tenants.
     Survey(Key),
     /// See whether every member has applied what Tenants wait for.
-    Follow(Key),
+    Follow(ShardKey),
     /// Give rights back where no Tenant is.
     Withdraw,
 }
@@ -109,8 +110,8 @@ impl Rounds<'_> {
             self.due.remove(&cluster);
             self.begin(Task::Survey(cluster));
         }
-        for (cluster, _) in self.shared.awaited.lowest() {
-            self.begin(Task::Follow(cluster));
+        for (shard, _) in self.shared.awaited.lowest() {
+            self.begin(Task::Follow(shard));
         }
     }
 
@@ -157,7 +158,7 @@ async fn carry_out(shared: &Shared, task: Task) -> (Task, Option<Surveyed>) {
                 tracing::debug!(namespace = cluster.0, name = cluster.1, error = %chain(&error), "a cluster could not be surveyed")
             }
         },
-        Task::Follow(cluster) => follow(shared, cluster).await,
+        Task::Follow(shard) => follow(shared, shard).await,
         Task::Withdraw => shared.bindings.withdraw().await,
     }
     (task, None)

@@ -8,6 +8,7 @@ use super::{
     binding::Bindings,
     consent::Consents,
     figures::Figures,
+    loads::Loads,
     signers::Signers,
     standing::{Awaited, Standings},
     turns::Turns,
@@ -30,6 +31,7 @@ pub struct Shared {
     pub bindings: Bindings,
     pub signers: Signers,
     pub consents: Consents,
+    pub loads: Loads,
     pub figures: Figures,
     /// Tenants whose Secret may have changed since their last look. No other Secret is read.
     pub doubted: Locked<HashSet<Key>>,
@@ -47,6 +49,7 @@ impl Shared {
             consents: Consents::new(context.clone()),
             figures: Figures::default(),
             doubted: Locked::default(),
+            loads: Loads::default(),
             bindings,
             context,
         };

@@ -1,7 +1,7 @@
-//! What every voter of a cluster has applied, asked once for all Tenants that want to know.
+//! What every voter of a shard has applied, asked once for all Tenants that want to know.
 //!
 //! In: the members. Out: a [`Standing`]. Of those that ask at the same time one asks the members and the others get its answer: at most one
-//! question is under way for each cluster, and it serves all that came before it began. Absent: Kubernetes.
+//! question is under way for each shard, and it serves all that came before it began. Absent: Kubernetes.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -11,13 +11,16 @@ use kvfleet_crds::Tenant;
 
 use crate::runtime::{key::Key, locked::Locked, triggers::Triggers};
 
-/// The standings of all clusters, one each.
+/// A cluster and one of its shards: each counts revisions of its own.
+pub type ShardKey = (Key, u32);
+
+/// The standings of all shards, one each.
 #[derive(Default)]
 pub struct Standings {
-    clusters: Locked<HashMap<Key, Arc<Slot>>>,
+    shards: Locked<HashMap<ShardKey, Arc<Slot>>>,
 }
 
-/// The last standing of a cluster, and when its question began. Held while the members are asked.
+/// The last standing of a shard, and when its question began. Held while the members are asked.
 type Slot = tokio::sync::Mutex<Option<(Instant, Arc<Standing>)>>;
 
 /// The voters as the most advanced report names them, and what each has applied. Some hundred bytes.
@@ -36,13 +39,13 @@ struct Voter {
 impl Standings {
     /// A standing that shows `revision` applied everywhere, however old it is, since logs do not go back; or else one whose question began
     /// no earlier than `since`. `ask` is called when there is none.
-    pub async fn get<F>(&self, cluster: &Key, revision: u64, since: Instant, ask: impl FnOnce() -> F) -> Arc<Standing>
+    pub async fn get<F>(&self, shard: &ShardKey, revision: u64, since: Instant, ask: impl FnOnce() -> F) -> Arc<Standing>
     where
         F: Future<Output = Vec<MemberReport>>,
     {
         let slot = {
-            let mut clusters = self.clusters.lock();
-            clusters.entry(cluster.clone()).or_default().clone()
+            let mut shards = self.shards.lock();
+            shards.entry(shard.clone()).or_default().clone()
         };
         let mut last = slot.lock().await;
         if let Some((begun, standing)) = &*last
@@ -58,7 +61,7 @@ impl Standings {
 
     /// The cluster is gone or is another.
     pub fn forget(&self, cluster: &Key) {
-        self.clusters.lock().remove(cluster);
+        self.shards.lock().retain(|(own, _), _| own != cluster);
     }
 }
 
@@ -99,53 +102,60 @@ impl Standing {
     }
 }
 
-/// Tenants that not every member enforces yet, by cluster, each with the revision that it waits for. At most one entry for each Tenant.
+/// Tenants that not every member enforces yet, by shard, each with the revision that it waits for. At most one entry for each Tenant.
 pub struct Awaited {
-    clusters: Locked<HashMap<Key, HashMap<ObjectRef<Tenant>, u64>>>,
+    shards: Locked<HashMap<ShardKey, HashMap<ObjectRef<Tenant>, u64>>>,
     triggers: Arc<Triggers>,
 }
 
 impl Awaited {
     pub fn new(triggers: Arc<Triggers>) -> Self {
         Awaited {
-            clusters: Locked::default(),
+            shards: Locked::default(),
             triggers,
         }
     }
 
-    /// Has a Tenant looked at when every member of its cluster has applied a revision.
-    pub fn add(&self, cluster: &Key, tenant: ObjectRef<Tenant>, revision: u64) {
-        self.clusters.lock().entry(cluster.clone()).or_default().insert(tenant, revision);
+    /// Has a Tenant looked at when every member of its shard has applied a revision.
+    pub fn add(&self, shard: &ShardKey, tenant: ObjectRef<Tenant>, revision: u64) {
+        self.shards.lock().entry(shard.clone()).or_default().insert(tenant, revision);
     }
 
-    /// The clusters with Tenants that wait, and the lowest revision that one waits for.
-    pub fn lowest(&self) -> Vec<(Key, u64)> {
+    /// The shards with Tenants that wait, and the lowest revision that one waits for.
+    pub fn lowest(&self) -> Vec<(ShardKey, u64)> {
         let lowest = |tenants: &HashMap<_, u64>| tenants.values().min().copied().unwrap_or_default();
-        self.clusters
+        self.shards
             .lock()
             .iter()
-            .map(|(cluster, tenants)| (cluster.clone(), lowest(tenants)))
+            .map(|(shard, tenants)| (shard.clone(), lowest(tenants)))
             .collect()
     }
 
-    /// Every member of a cluster has applied a revision.
-    pub fn reached(&self, cluster: &Key, floor: u64) {
-        self.retain(cluster, |tenant, revision| {
-            if revision <= floor {
-                self.triggers.tenant(tenant.clone());
-            }
-            revision > floor
-        });
+    /// Every member of a shard has applied a revision.
+    pub fn reached(&self, shard: &ShardKey, floor: u64) {
+        self.retain_of(
+            |own| own == shard,
+            |tenant, revision| {
+                if revision <= floor {
+                    self.triggers.tenant(tenant.clone());
+                }
+                revision > floor
+            },
+        );
     }
 
     /// Forgets the Tenants of a cluster that `waits` denies.
     pub fn retain(&self, cluster: &Key, waits: impl Fn(&ObjectRef<Tenant>, u64) -> bool) {
-        let mut clusters = self.clusters.lock();
-        let Some(tenants) = clusters.get_mut(cluster) else { return };
-        tenants.retain(|tenant, revision| waits(tenant, *revision));
-        if tenants.is_empty() {
-            clusters.remove(cluster);
-        }
+        self.retain_of(|(own, _)| own == cluster, waits);
+    }
+
+    fn retain_of(&self, is_meant: impl Fn(&ShardKey) -> bool, waits: impl Fn(&ObjectRef<Tenant>, u64) -> bool) {
+        self.shards.lock().retain(|shard, tenants| {
+            if is_meant(shard) {
+                tenants.retain(|tenant, revision| waits(tenant, *revision));
+            }
+            !tenants.is_empty()
+        });
     }
 }
 
@@ -192,7 +202,7 @@ mod tests {
     #[tokio::test]
     async fn those_that_ask_together_are_one_question() {
         let standings = Standings::default();
-        let cluster = ("apps".to_owned(), "prod".to_owned());
+        let cluster = (("apps".to_owned(), "prod".to_owned()), 0);
         let asked = AtomicUsize::new(0);
         let ask = || async {
             asked.fetch_add(1, Ordering::Relaxed);

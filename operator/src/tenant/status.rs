@@ -155,7 +155,7 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
             name: names.cluster.1.clone(),
             namespace: names.cluster.0.clone(),
         }),
-        shard: placed.map(|_| 0).or(old.shard),
+        shard: placed.map(|_| report.shard).or(old.shard),
         endpoint: has_cluster.then(|| names.endpoint.clone()),
         applied_revision: match (&report.progress, placed) {
             (Progress::InForce, Some(placed)) => Some(placed.revision),

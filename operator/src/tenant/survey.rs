@@ -1,6 +1,6 @@
 //! Compares what the members of one cluster hold with the Tenants that there are.
 //!
-//! In: `GET /admin/tenants`: one call for all tenants. Out: what has no Tenant any more is released, so that a deletion that no watch saw
+//! In: `GET /admin/tenants`: one call for all tenants of a shard. Out: what has no Tenant any more is released, so that a deletion that no watch saw
 //! counts too; Tenants whose figures or place have moved are looked at, and no others. Absent: deletion of data; when to survey.
 
 use std::{
@@ -8,14 +8,23 @@ use std::{
     time::Instant,
 };
 
+use futures::future::join_all;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
 use kvfleet_crds::{
-    Tenant,
+    KvCluster, Tenant,
     conditions::{ConditionStatus, ConditionType, Reason, find},
 };
 
-use super::{fetch::availability, figures::Figure, members::Members, place::release, shared::Shared, status::has_usage_moved};
+use super::{
+    figures::Figure,
+    members::Members,
+    place::release,
+    route::{self, availability},
+    shared::Shared,
+    standing::ShardKey,
+    status::has_usage_moved,
+};
 use crate::{
     error::Error,
     runtime::{
@@ -35,15 +44,15 @@ pub struct Surveyed {
 }
 
 /// Sees whether every member has applied what Tenants wait for.
-pub async fn follow(shared: &Shared, key: &Key) {
-    let cluster = shared.context.caches.cluster(key);
-    let Some(cluster) = cluster.filter(|cluster| availability(cluster).is_ok()) else {
+pub async fn follow(shared: &Shared, key: &ShardKey) {
+    let cluster = shared.context.caches.cluster(&key.0);
+    let Some(cluster) = cluster.filter(|cluster| availability(cluster, key.1).is_ok()) else {
         return;
     };
     let Some((_, revision)) = shared.awaited.lowest().into_iter().find(|(other, _)| other == key) else {
         return;
     };
-    let Ok(members) = Members::of(&shared.context, &cluster).await else {
+    let Ok(members) = Members::of(&shared.context, &cluster, key.1).await else {
         return;
     };
     let standing = shared.standings.get(key, revision, Instant::now(), || members.reports()).await;
@@ -69,26 +78,37 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
         let waiting = (waiting.namespace.clone().unwrap_or_default(), waiting.name.clone());
         context.caches.tenant(&waiting).is_some()
     });
-    if cluster.metadata.deletion_timestamp.is_some() || availability(&cluster).is_err() {
+    let serving = route::serving(&cluster);
+    if cluster.metadata.deletion_timestamp.is_some() || serving.is_empty() {
         return Ok(None);
     }
-    let members = Members::of(context, &cluster).await?;
-    let stored = members
-        .ask("list the tenants", |client, address| async move { client.tenants(address).await })
-        .await?;
+    // A shard that does not answer keeps no other from being surveyed.
+    let mut lists = join_all(serving.into_iter().map(|shard| list(context, &cluster, shard))).await;
+    if lists.iter().any(Result::is_ok) {
+        lists.retain(Result::is_ok);
+    }
+    let lists = lists.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let mut stored: Vec<(&Members, &TenantStatus)> = Vec::new();
+    for (members, tenants) in &lists {
+        stored.extend(tenants.iter().map(|tenant| (members, tenant)));
+    }
     shared.turns.answered(cluster_key);
 
     let tenants = context.caches.tenants(cluster_key);
     let uids: HashSet<&str> = tenants.iter().filter_map(|tenant| tenant.metadata.uid.as_deref()).collect();
-    let (owned, orphans): (Vec<_>, Vec<_>) = stored.iter().partition(|stored| uids.contains(stored.config.uid.as_str()));
-    let figures = owned.iter().map(|stored| (stored.config.uid.clone(), Figure::of(stored)));
+    let (owned, orphans): (Vec<_>, Vec<_>) = stored.iter().partition(|(_, stored)| uids.contains(stored.config.uid.as_str()));
+    let figures = owned.iter().map(|(_, stored)| (stored.config.uid.clone(), Figure::of(stored)));
     shared.figures.replace(cluster_key, figures.collect());
 
     let mut surveyed = Surveyed::default();
     let paused = cluster.spec.maintenance.paused;
-    let by_name: HashMap<&str, &TenantStatus> = stored.iter().map(|stored| (stored.name.as_str(), stored)).collect();
+    let by_name: HashMap<&str, &TenantStatus> = stored.iter().map(|(_, stored)| (stored.name.as_str(), *stored)).collect();
     for tenant in &tenants {
         let holder = by_name.get(tenant_name(tenant).as_str()).copied();
+        let is_unlisted = |shard| lists.iter().all(|(members, _)| members.shard() != shard);
+        if holder.is_none() && route::recorded(tenant).is_some_and(is_unlisted) {
+            continue;
+        }
         let own = holder.filter(|holder| Some(&holder.config.uid) == tenant.metadata.uid.as_ref());
         let needs_a_look = match (shared.consents.is_given(&cluster, &key(&**tenant).0), paused) {
             (true, false) => needs_a_look(tenant, own, holder),
@@ -102,13 +122,21 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
         }
     }
     // During a pause, what has no Tenant any more waits for its release.
-    for orphan in orphans {
+    for (members, orphan) in orphans {
         if !paused && orphan.state == TenantState::Active && is_gone(context, orphan).await? {
-            release(&members, orphan).await?;
+            release(members, orphan).await?;
         }
     }
     surveyed.signer = shared.signers.fingerprint(&cluster).await;
     Ok(Some(surveyed))
+}
+
+async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(Members, Vec<TenantStatus>), Error> {
+    let members = Members::of(context, cluster, shard).await?;
+    let stored = members
+        .ask("list the tenants", |client, address| async move { client.tenants(address).await })
+        .await?;
+    Ok((members, stored))
 }
 
 /// `holder` is what the log has under the tenant's name, and `own` the same if it is this Tenant's.

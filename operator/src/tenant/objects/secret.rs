@@ -23,6 +23,8 @@ pub struct Credentials<'a> {
     pub endpoint: &'a str,
     /// The tenant as the log has it.
     pub placed: &'a TenantStatus,
+    /// The shard whose log that is: members route requests by it.
+    pub shard: u32,
 }
 
 /// The tenant's name, URL and token, for programs to mount.
@@ -35,6 +37,7 @@ pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
         cluster_id,
         endpoint,
         placed,
+        shard,
     } = credentials;
     let token = signer.sign(&Claims {
         iss: cluster_id.to_owned(),
@@ -44,7 +47,7 @@ pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
         r#gen: placed.config.credential_generation,
         iat: placed.credential_issued_at,
         exp: None,
-        shard: 0,
+        shard,
     });
     let entry = |key: &str, value: &str| (key.to_owned(), ByteString(value.as_bytes().to_vec()));
     let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
@@ -99,6 +102,7 @@ mod tests {
                 cluster: "prod",
                 cluster_id: "7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11",
                 endpoint: "http://prod.apps.svc:8080/api/v1/tenants/shop",
+                shard: 0,
                 placed: &placed,
             },
             &Signer::from_pem(KEY).unwrap(),

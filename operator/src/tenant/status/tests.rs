@@ -33,6 +33,7 @@ fn good() -> Report {
         progress: Progress::InForce,
         credentials: CredentialsState::Written,
         token: None,
+        shard: 0,
         again: None,
     }
 }

@@ -1,0 +1,31 @@
+//! Refuses a call that is meant for another shard: its answer would be taken for that shard's, or a tenant would be put on the wrong one.
+
+use axum::extract::{Request, State};
+use kvfleet_api::{Code, admin::SHARD_HEADER, error::Outcome};
+
+use crate::problem::Failure;
+
+pub(super) async fn check(State(own): State<u32>, request: Request) -> Result<Request, Failure> {
+    if request
+        .headers()
+        .get(SHARD_HEADER)
+        .is_none_or(|meant| *meant == own.to_string().as_str())
+    {
+        return Ok(request);
+    }
+    let detail = format!("this member is of shard {own}, not of the one in KV-Shard; ask another address");
+    Err(Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_call_for_another_shard_is_refused() {
+        for (name, value, passes) in [(SHARD_HEADER, "1", true), (SHARD_HEADER, "0", false), ("other", "0", true)] {
+            let request = Request::builder().header(name, value).body("".into()).unwrap();
+            assert_eq!(check(State(1), request).await.is_ok(), passes, "{name}: {value}");
+        }
+    }
+}

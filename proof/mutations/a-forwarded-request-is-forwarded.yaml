@@ -1,0 +1,7 @@
+proves: a request takes one hop between shards at most
+file: node/src/relay.rs
+find: |2-
+  head.extensions.get::<Forwarded>().is_some()
+replace: |2-
+  false
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::a_request_takes"]

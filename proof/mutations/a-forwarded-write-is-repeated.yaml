@@ -1,0 +1,7 @@
+proves: a forwarded write whose outcome is unknown is not sent again
+file: node/src/relay.rs
+find: |2-
+  matches!(head.method, Method::GET | Method::HEAD)
+replace: |2-
+  (head.method != Method::PUT)
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::a_write_whose"]

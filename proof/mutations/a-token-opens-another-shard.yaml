@@ -1,0 +1,7 @@
+proves: a token never opens the tenant of the same id on another shard
+file: node/src/http/request/call.rs
+find: |2-
+  claims.shard != self.port.relay.shard()
+replace: |2-
+  claims.shard == u32::MAX
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::a_token"]

@@ -1,0 +1,7 @@
+proves: a tenant's forwarded requests leave room for those of others
+file: node/src/relay.rs
+find: |2-
+  shard.reverse_bits() ^ claims.tid
+replace: |2-
+  shard
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::feeds_flow"]

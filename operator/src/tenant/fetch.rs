@@ -215,7 +215,7 @@ mod tests {
                 "{{apiVersion: kvfleet.dev/v1alpha1, kind: KvCluster, metadata: {{name: prod}}, spec: {{storage: {{size: 1Gi}}}}, status: {status}}}"
             ))
             .unwrap();
-            assert_eq!(availability(&cluster).is_ok(), expected, "{status}");
+            assert_eq!(route::availability(&cluster, 0).is_ok(), expected, "{status}");
         }
     }
 }

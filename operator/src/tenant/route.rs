@@ -51,7 +51,8 @@ pub fn shards(cluster: &KvCluster) -> std::ops::Range<u32> {
 pub fn available(cluster: &KvCluster, index: u32) -> Option<&Condition> {
     let status = cluster.status.as_ref()?;
     let conditions = match (index, status.shards.as_slice()) {
-        (0, [] | [_]) => &status.conditions,
+        (0, []) => &status.conditions,
+        (0, [first, ..]) if first.conditions.is_empty() => &status.conditions,
         (_, shards) => &shards.iter().find(|shard| shard.index == index)?.conditions,
     };
     find(conditions, ConditionType::AVAILABLE)

@@ -108,6 +108,17 @@ test-upgrade: ## the same in 20 rounds of 2 min with both programs (about 70 min
 test-simulation: ## clusters on a simulated machine: SEEDS=2000 tries that many (60), SEED=7 replays one
 	RUSTFLAGS='--cfg tokio_unstable' CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo test --locked --quiet -p kvfleet-node --lib --target-dir $${CARGO_TARGET_DIR:-target}/simulation simulation -- --nocapture
 
+.PHONY: test-nodes bench-volume-loss
+test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
+test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of four nodes that is made for the run (3 min, and its start)
+	cargo test --locked --quiet -p kvfleet-e2e --test nodes --no-run
+	@export CLUSTER=$(CLUSTER)-nodes; trap dev/cluster/down EXIT; \
+	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
+	  dev/cluster/run cargo test --locked -p kvfleet-e2e --test nodes -- --nocapture
+bench-volume-loss: ## the time from the loss of a pod and its volume to full redundancy, on the kind cluster
+	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
+	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e storage::deleted_claims -- --nocapture
+
 .PHONY: probe
 probe:
 	@dev/images/build probe

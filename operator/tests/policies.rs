@@ -231,7 +231,19 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
         .await?;
     let mark = Patch::Merge(json!({ "metadata": { "annotations": { "kvfleet.dev/formed": "true" } } }));
     refused("another's claim", || claims.patch("theirs", &dry.0, &mark)).await?;
-    refused("a member's claim", || claims.delete("data-prod-s0-0", &dry.2)).await?;
+    place.create_claim("backup-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
+    for name in ["theirs", "backup-0"] {
+        refused(name, || claims.delete(name, &dry.2)).await?;
+    }
+    let bind = Patch::Merge(json!({ "spec": { "volumeName": "theirs" } }));
+    refused("a claim's volume", || claims.patch("data-prod-s0-0", &dry.0, &bind)).await?;
+    let protect = |on: bool| Patch::Merge(json!({ "spec": { "deletionProtection": on } }));
+    place.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
+    let as_user = place.api::<PersistentVolumeClaim>();
+    refused("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
+    as_user.delete("backup-0", &dry.2).await.context("a copy of a protected claim")?;
+    claims.delete("data-prod-s0-0", &dry.2).await.context("a member's claim")?;
+    place.api::<KvCluster>().patch("prod", &merge, &protect(false)).await?;
     claims
         .patch("data-prod-s0-0", &merge, &mark)
         .await

@@ -17,6 +17,7 @@ mod refusals;
 mod rollouts;
 mod scaling;
 mod shards;
+mod storage;
 mod tenancy;
 mod tenants;
 mod tokens;

@@ -12,6 +12,7 @@ pub mod restart;
 pub mod set;
 pub mod settings;
 pub mod trust;
+mod volumes;
 
 use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::admin::{Initialize, MemberAddress};
@@ -55,6 +56,11 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         }
         // `apply` has the built set, and keeps trouble with the settings apart.
         Step::Set | Step::Settings => Ok(()),
+        Step::Volumes(act) => {
+            // First, because a mark changes the version under which a claim is written.
+            Box::pin(volumes::execute(context, observed, &mut notes.volumes, act)).await?;
+            mark_formed(context, validated, &observed.claims).await
+        }
         Step::Wait(_) => Ok(()),
         Step::Hibernate => {
             // `whenDeleted` is obeyed meanwhile, but no claim may come to say that it was formed.

@@ -68,6 +68,7 @@ pub(super) fn observed(spec: &str) -> Observed {
         others: Vec::new(),
         status: KvClusterStatus::default(),
         claims: Vec::new(),
+        surroundings: Default::default(),
         members: members.collect(),
         has_set: false,
         set: None,

@@ -12,7 +12,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus};
 use super::{
     apply::options::Checked,
     execute::{refusals::Refusals, settings::Known, trust},
-    observe::{Observed, claims_to_come::ClaimsRead, obstacles::Watched, seen_set::SeenSet},
+    observe::{Observed, claims_to_come::ClaimsRead, nodes::Remembered, obstacles::Watched, seen_set::SeenSet},
     outcome::{GRACE, Outcome},
     shard::narrow,
     status::write::{Written, current},
@@ -40,6 +40,7 @@ pub struct Notes {
     pub unavailable: Option<Instant>,
     /// What is known of pods that do not run.
     pub watched: Watched,
+    pub volumes: Remembered,
     /// The settings put last, and the revision they took.
     pub settings: Known,
     pub refusals: Refusals,

@@ -8,13 +8,15 @@ pub mod claims_to_come;
 pub mod fetch;
 pub mod hibernation;
 pub mod members;
+pub mod nodes;
 pub mod obstacles;
 pub mod pod_state;
 pub mod pods;
 pub mod seen_set;
 pub mod set;
+pub mod volumes;
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, jiff::Timestamp};
 use kube::ResourceExt;
@@ -41,6 +43,7 @@ pub struct Observed {
     pub status: KvClusterStatus,
     /// The volume claims that its pods mount or would mount, by their names; some may be another owner's.
     pub claims: Vec<Claim>,
+    pub surroundings: Surroundings,
     /// The members, by ordinal.
     pub members: Vec<Member>,
     /// How many pods there are to be as far as was decided before.
@@ -97,6 +100,23 @@ impl Observed {
     pub fn formation(&self) -> Formation {
         shard(&self.status).map(|shard| shard.formation).unwrap_or_default()
     }
+}
+
+/// What is known of nodes and volumes beyond the pods and claims themselves.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    /// The pods whose node is cordoned.
+    pub cordoned: Vec<String>,
+    /// The pods that cannot be scheduled because their volume is local to a node that is gone, and that node.
+    pub stranded: BTreeMap<String, String>,
+    /// The pods that cannot be scheduled because their claim does not exist.
+    pub unclaimed: Vec<String>,
+    /// Whether leadership was moved off a cordoned node a moment ago.
+    pub handed_over_lately: bool,
+    /// Whether a resize failed a moment ago.
+    pub resize_backs_off: bool,
+    /// Why the API server refused the last one.
+    pub resize_refusal: Option<String>,
 }
 
 /// A member's place, whether or not a pod fills it.

@@ -16,6 +16,7 @@ mod remake;
 pub mod restart;
 pub mod rollout;
 pub mod trust;
+pub mod volumes;
 
 use kvfleet_crds::cluster::Formation;
 
@@ -55,6 +56,8 @@ pub enum Step {
     Hibernate,
     /// Rebuild a group that has lost its quorum.
     Rebuild(rebuild::Act),
+    /// Expand, replace or delete a volume, leave a cordoned node, or wait for that.
+    Volumes(volumes::Act),
     /// A person has to look: for them, what is so and what to do.
     FormationLost(String),
 }
@@ -64,6 +67,7 @@ impl Step {
     pub fn is_done(&self) -> bool {
         match self {
             Step::Converged | Step::Hibernate => true,
+            Step::Volumes(act) => act.is_idle(),
             Step::Restart(restart) => matches!(restart.act, restart::Act::Halt(_)),
             _ => false,
         }
@@ -85,10 +89,17 @@ const RULES: &[Rule] = &[
     formation,
     // From here on the group is formed, and a majority has its data.
     |evidence| restart::revive(evidence).map(Step::Restart),
+    // Before changes of members, which may wait for room or for a pod whose volume is lost.
+    |evidence| volumes::growth::next(&evidence.volumes).map(Step::Volumes),
+    |evidence| volumes::loss::next(evidence).map(Step::Volumes),
+    |evidence| volumes::drain::next(evidence).map(Step::Volumes),
     |evidence| members(evidence).map(Step::Change),
+    |evidence| volumes::loss::awaited(evidence).map(Step::Volumes),
     |evidence| restart::next(evidence).map(Step::Restart),
     // Nothing waits for a person who is to clear the way for growth.
     |evidence| membership::blocked(evidence).map(Step::Change),
+    |evidence| volumes::loss::retired(evidence).map(Step::Volumes),
+    |evidence| volumes::growth::awaited(&evidence.volumes).map(Step::Volumes),
 ];
 
 /// The steps of one look. [`Step::Settings`] and [`Step::Set`] change nothing that later rules rest on; any other step is the last.

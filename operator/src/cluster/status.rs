@@ -10,6 +10,7 @@ pub mod merge;
 pub mod news;
 mod rebuild;
 mod role_label;
+mod volumes;
 pub mod write;
 
 use std::time::{Duration, Instant};
@@ -29,6 +30,7 @@ use super::{
         members::{all_silent, primary, version},
         obstacles,
         pods::running_image,
+        volumes::Volumes,
     },
     outcome::Outcome,
     plan::Step,
@@ -78,7 +80,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
-        volume_size: None,
+        volume_size: Volumes::of(observed).smallest().map(Into::into),
         shards: vec![ShardStatus {
             index: observed.shard,
             // Both are filled in where shards are merged.

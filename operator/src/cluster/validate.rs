@@ -16,7 +16,7 @@ use kvfleet_crds::{
 };
 use kvfleet_units::{duration, quantity};
 
-use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size};
+use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size, volumes::Volumes};
 use super::window::Window;
 use crate::{
     config::{Config, split_image},
@@ -46,7 +46,7 @@ pub struct Validated {
     pub operator_repository: String,
     /// What the images there are built for; empty: all.
     pub architectures: Vec<String>,
-    /// Each member's volume, bytes.
+    /// A new member's volume, bytes: at least `storage.size`.
     pub storage_bytes: u64,
     /// Whether the volumes go with the KvCluster.
     pub when_deleted: WhenDeleted,
@@ -109,7 +109,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         operator_pull_secrets: config.node_image_pull_secrets.clone(),
         operator_repository: config.node_image_repository.clone(),
         architectures: config.node_image_architectures.clone(),
-        storage_bytes: bytes("storage.size", spec.storage.size.as_str())?,
+        storage_bytes: bytes("storage.size", spec.storage.size.as_str())?.max(Volumes::of(observed).size_for_new()),
         when_deleted: spec.storage.retention.when_deleted,
         settings,
         operator_namespace: config.namespace.clone(),

@@ -116,7 +116,7 @@ spec:
   policyName: {{ include "kvfleet.name" . }}-pods
   validationActions: [Deny]
 ---
-# Of a volume claim the operator writes annotations and owners, of a Tenant the finalizer: never what either asks for.
+# Of a Tenant the operator writes the finalizer, never what it asks for. claims.yaml has the rest about volume claims.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -129,7 +129,7 @@ spec:
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
-      operations: [CREATE, UPDATE, DELETE]
+      operations: [UPDATE]
       resources: [persistentvolumeclaims]
     - apiGroups: [kvfleet.dev]
       apiVersions: ["*"]
@@ -139,8 +139,8 @@ spec:
   - name: the-operator
     expression: request.userInfo.username == {{ include "kvfleet.username" . | quote }}
   validations:
-  - expression: request.operation == 'UPDATE' && object.spec == oldObject.spec
-    message: the operator of kvfleet may make and delete no volume claim, Tenant or KvCluster, nor change what one asks for
+  - expression: request.resource.resource == 'persistentvolumeclaims' || (request.operation == 'UPDATE' && object.spec == oldObject.spec)
+    message: the operator of kvfleet may make and delete no Tenant or KvCluster, nor change what one asks for
   - expression: >-
       request.resource.resource != 'persistentvolumeclaims' || (has(oldObject.metadata.labels)
       && 'kvfleet.dev/cluster-id' in oldObject.metadata.labels && has(object.metadata.labels)

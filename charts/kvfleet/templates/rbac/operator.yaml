@@ -24,9 +24,10 @@ write to the operator's own objects.
 - apiGroups: [""]
   resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
+# One is deleted without its pods and made again when volumes grow: its claim template cannot be changed.
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch]
@@ -45,10 +46,10 @@ write to the operator's own objects.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# The mark of a formed shard, and the owner reference of `whenDeleted: Delete`.
+# The mark of a formed shard, and the owner reference of `whenDeleted: Delete`; growth; claims that are lost or scaled away.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch, patch, delete]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
@@ -60,6 +61,13 @@ write to the operator's own objects.
 
 {{- /* What it reads outside of namespaces. With watchNamespaces it has none of these rights, and works without them. */}}
 {{- define "kvfleet.clusterRules" -}}
+# Whether a primary's node is cordoned, and whether a volume is local to a node that is gone.
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [get, list, watch]
+- apiGroups: [""]
+  resources: [persistentvolumes]
+  verbs: [get]
 # Their labels, for `tenancy.allowedNamespaces.selector`.
 - apiGroups: [""]
   resources: [namespaces]

@@ -31,7 +31,8 @@ pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Cla
     let goes = validated.when_deleted == WhenDeleted::Delete;
     let owner = Some(&validated.owner).filter(|_| goes);
     for claim in claims.iter().filter(|claim| is_own(&validated.names, &validated.cluster_id, claim)) {
-        if !claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != goes {
+        let stays = claim.metadata.deletion_timestamp.is_none();
+        if stays && (!claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != goes) {
             mark(context, &validated.namespace, claim, true, owner).await?;
         }
     }

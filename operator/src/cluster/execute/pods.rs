@@ -40,7 +40,7 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
     let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
     match api.evict(pod, &parameters).await {
         Ok(_) => {
-            tracing::info!(namespace, pod, "a member is restarted with the present spec");
+            tracing::info!(namespace, pod, "a member's pod is evicted");
             Ok(())
         }
         Err(kube::Error::Api(status)) if status.code == 429 => Err(Error::Waits(format!(

@@ -64,7 +64,10 @@ fn claim(validated: &Validated) -> PersistentVolumeClaim {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: storage.storage_class_name.clone(),
             resources: Some(VolumeResourceRequirements {
-                requests: Some(BTreeMap::from([("storage".to_owned(), Quantity(storage.size.as_str().to_owned()))])),
+                requests: Some(BTreeMap::from([(
+                    "storage".to_owned(),
+                    Quantity(kvfleet_units::quantity::text(validated.storage_bytes)),
+                )])),
                 limits: None,
             }),
             ..PersistentVolumeClaimSpec::default()

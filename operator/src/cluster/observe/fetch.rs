@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
-use super::{Member, Observed, claims, claims_to_come, members::ask, pods::see, seen_set, set};
+use super::{Member, Observed, Surroundings, claims, claims_to_come, members::ask, nodes, pods::see, seen_set, set};
 use crate::{
     cluster::{
         notes::Notes,
@@ -93,6 +93,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         others: Vec::new(),
         status,
         claims,
+        surroundings: Surroundings::default(),
         members,
         size,
         has_set: stateful_set.is_some(),
@@ -113,6 +114,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     if !in_memory {
         claims_to_come::complete(context, namespace, &names, to_come, is_told, &mut observed, &mut notes.claims).await;
     }
+    observed.surroundings = nodes::look(context, &observed, &mut notes.volumes).await;
     notes.note_heard(&mut observed);
     observed
 }

@@ -14,6 +14,7 @@ use crate::cluster::observe::{
     pod_state::PodState,
     pods::is_outdated,
     set,
+    volumes::Volumes,
 };
 use crate::cluster::shard::shard;
 
@@ -42,7 +43,7 @@ impl Place {
 }
 
 /// A pod, as far as a restart is concerned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Run {
     /// It is not as the present spec says.
     pub outdated: bool,
@@ -78,6 +79,7 @@ pub struct Evidence {
     pub chosen: Vec<Founder>,
     /// The claims of this cluster that say that the group was formed.
     pub formed_claims: Vec<FormedClaim>,
+    pub volumes: Volumes,
     pub places: Vec<Place>,
     /// How many members there are to be; where the cluster must not grow, how many there are.
     pub desired: u32,
@@ -136,6 +138,7 @@ impl Evidence {
             bootstrap: shard.and_then(|shard| shard.bootstrap_id.as_ref()?.parse().ok()),
             chosen: chosen.collect(),
             formed_claims: claims::formed(observed),
+            volumes: Volumes::of(observed),
             places: observed
                 .members
                 .iter()

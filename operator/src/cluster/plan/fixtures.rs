@@ -23,6 +23,7 @@ pub(super) fn evidence(formation: Formation, places: &[Option<(u64, MemberState)
         bootstrap: None,
         chosen: Vec::new(),
         formed_claims: Vec::new(),
+        volumes: Default::default(),
         places: places.iter().enumerate().map(place).collect(),
         desired: 3,
         no_growth: None,

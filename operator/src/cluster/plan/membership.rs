@@ -261,8 +261,7 @@ fn leaving(evidence: &Evidence) -> Option<Act> {
         .places
         .get(usize::try_from(evidence.desired).unwrap_or(usize::MAX)..)?
         .first()?;
-    let volume = if evidence.in_memory { "" } else { " and its volume stays" };
-    Some(Act::Wait(format!("{} has left the group; its pod goes{volume}", place.pod)))
+    Some(Act::Wait(format!("{} has left the group; its pod goes", place.pod)))
 }
 
 #[cfg(test)]

@@ -54,8 +54,10 @@ impl fmt::Display for Restart {
 
 /// Pods that no edit of the spec would reach otherwise.
 pub(super) fn remake(evidence: &Evidence) -> Option<Restart> {
-    (!evidence.expendable.is_empty()).then(|| Restart {
-        act: Act::Remake(evidence.expendable.clone()),
+    let mut pods = evidence.expendable.clone();
+    pods.retain(|pod| !evidence.volumes.goes_with(pod));
+    (!pods.is_empty()).then(|| Restart {
+        act: Act::Remake(pods),
         others: Vec::new(),
     })
 }
@@ -71,7 +73,10 @@ pub(super) fn revive(evidence: &Evidence) -> Option<Restart> {
         .places
         .iter()
         .all(|place| place.is(|run| !run.going && (run.outdated || run.running)));
-    let blocked = outdated(evidence).find(|place| place.heard.is_none() && place.is(|run| run.blocked));
+    let keeps_data = |place: &&Place| !evidence.volumes.goes_with(&place.pod);
+    let blocked = outdated(evidence)
+        .filter(keeps_data)
+        .find(|place| place.heard.is_none() && place.is(|run| run.blocked));
     if let Some(place) = blocked.filter(|_| present_run && !evidence.in_memory) {
         return Some(with_others(evidence, Act::Delete(place.pod.clone())));
     }
@@ -83,7 +88,9 @@ pub(super) fn revive(evidence: &Evidence) -> Option<Restart> {
             .any(|member| member.pod == place.pod && !member.heard && is_own(member.id))
     };
     let budget = Budget::of(evidence);
-    let mut down = outdated(evidence).filter(|place| place.is(|run| !run.ready && !run.going) && is_cut_off(place));
+    let mut down = outdated(evidence)
+        .filter(keeps_data)
+        .filter(|place| place.is(|run| !run.ready && !run.going) && is_cut_off(place));
     let place = down.find(|place| budget.may_lose(&place.pod).is_ok())?;
     Some(with_others(evidence, Act::Delete(place.pod.clone())))
 }

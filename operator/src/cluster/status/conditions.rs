@@ -55,6 +55,9 @@ pub struct Findings {
     paused: Option<Vec<String>>,
     waits_for: Option<String>,
     change: Option<(Cause, String)>,
+    /// What is being done about volumes, and what is wrong with them.
+    volume_step: Option<(Reason, String)>,
+    volume_trouble: Option<(Reason, String)>,
     settings: Option<Trouble>,
     trouble: Option<Trouble>,
     /// For how long there has been trouble.
@@ -139,6 +142,11 @@ impl Findings {
                 };
                 (change.cause, told)
             }),
+            volume_step: match &outcome.step {
+                Some(Step::Volumes(act)) => Some((act.reason(), act.to_string())),
+                _ => None,
+            },
+            volume_trouble: super::volumes::trouble(observed),
             settings: outcome.settings.as_ref().map(Trouble::of),
             trouble: outcome.trouble.as_ref().map(Trouble::of),
             troubled_for: outcome.troubled_for,
@@ -217,6 +225,9 @@ impl Findings {
             };
             return yes(reason, what.clone());
         }
+        if let Some((reason, what)) = &self.volume_step {
+            return yes(*reason, what.clone());
+        }
         if let Some(what) = &self.waits_for {
             return yes(Reason::APPLYING, what.clone());
         }
@@ -257,6 +268,10 @@ impl Findings {
             };
             return yes(Reason::ROLLOUT_STUCK, format!("{stuck}{missing}"));
         }
+        // A lost volume is why its member is missing; other trouble with volumes is less urgent than a missing member.
+        if let Some((Reason::VOLUME_LOST, message)) = &self.volume_trouble {
+            return yes(Reason::VOLUME_LOST, message.clone());
+        }
         let blocked = told(&self.obstacles);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
             let missing = format!("{} are missing or not ready", self.missing.join(", "));
@@ -275,6 +290,9 @@ impl Findings {
                 true => yes(Reason::MEMBERS_UNREACHABLE, self.could_not_ask()),
                 false => self.not_asked(ConditionType::DEGRADED),
             };
+        }
+        if let Some((reason, message)) = &self.volume_trouble {
+            return yes(*reason, message.clone());
         }
         let message = match self.trouble {
             Some(_) => "no member is missing; what is not applied yet is said by Progressing",
@@ -345,6 +363,7 @@ fn held_back(outcome: &Outcome) -> Vec<String> {
         Some(Step::Rebuild(_)) => waiting.push("spec.rebuild".to_owned()),
         Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.act)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
+        Some(Step::Volumes(act)) => waiting.push(act.to_string()),
         Some(Step::Wait(what)) => waiting.push(what.clone()),
         Some(Step::Intend(_) | Step::Renew(_) | Step::Initialize { .. }) => waiting.push("the formation of the group".to_owned()),
         Some(Step::FormationLost(what)) => waiting.push(what.clone()),

@@ -1,14 +1,16 @@
 //! The members' part of the status.
 
-use kvfleet_api::admin::{MemberReport, MemberState, Role};
+use kvfleet_api::admin::{DiskRoom, MemberReport, MemberState, Role};
 use kvfleet_crds::{
     cluster::{MemberRole, MemberStatus, ShardStatus},
     quantity::Quantity,
 };
 
+use super::volumes::disk;
 use crate::cluster::observe::{
     Heard, Observed,
     members::{is_raising, primary},
+    volumes::Volumes,
 };
 
 const KIBI: u64 = 1 << 10;
@@ -18,6 +20,7 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
     let membership = primary(observed)
         .and_then(|(leader, _)| leader.report.as_ref())
         .map(|report| report.members.as_slice());
+    let volumes = Volumes::of(observed);
     observed
         .members
         .iter()
@@ -59,10 +62,22 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                     (None, Some(used)) => Some(rounded(used, storage_bytes)),
                     (before, _) => before,
                 },
-                storage_room: None,
+                storage_room: room(
+                    before.and_then(|before| before.storage_room.clone()),
+                    disk(&volumes, member),
+                    usage_due,
+                ),
             }
         })
         .collect()
+}
+
+/// In the steps of what is used: finer when little is left.
+fn room(before: Option<Quantity>, disk: Option<DiskRoom>, usage_due: bool) -> Option<Quantity> {
+    let Some(DiskRoom { size, room }) = disk else { return before };
+    let has_moved = |told: u64| told.abs_diff(room) >= if told.min(room) <= size / 5 { size / 100 } else { size / 20 };
+    let kept = before.filter(|before| !(usage_due && before.bytes().map_or(true, has_moved)));
+    kept.or_else(|| Some(rounded(room, Some(size))))
 }
 
 fn role(role: Role) -> MemberRole {

@@ -1,0 +1,155 @@
+//! Volumes grow, and lost ones are replaced without a person. kind's volumes have no resizer, so the tests write what one would.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use kvfleet_e2e::{
+    kubectl, manifest,
+    namespace::{Namespace, PATIENCE},
+    probe, wait,
+};
+use serde_json::{Value, json};
+
+const CLUSTER: &str = "kvcluster/disk";
+const FIRST: &str = "pvc/data-disk-s0-0";
+const REQUEST: &str = ".spec.resources.requests.storage";
+
+/// Applies an object outside of namespaces, which has the namespace's name and goes with it.
+fn apply_beside(namespace: &Namespace, mut object: Value) -> Result<()> {
+    let uid = namespace.field(&format!("namespace/{}", namespace.name), ".metadata.uid")?;
+    let owner = json!({ "apiVersion": "v1", "kind": "Namespace", "name": namespace.name, "uid": uid });
+    object["metadata"] = json!({ "name": namespace.name, "ownerReferences": [owner] });
+    kubectl::run_with_input(&["apply", "-f", "-"], &object.to_string()).map(drop)
+}
+
+fn await_field(namespace: &Namespace, object: &str, field: &str, value: &str) -> Result<Duration> {
+    wait::until_true(&format!("{object} {field} is {value}"), PATIENCE, || {
+        Ok(namespace.field(object, field)? == value)
+    })
+}
+
+fn set_storage(namespace: &Namespace, storage: &Value) -> Result<()> {
+    namespace.patch(CLUSTER, &json!({ "spec": { "storage": storage } }).to_string())
+}
+
+/// Plays the storage driver, once the first claim asks for this size and status says that it waits.
+fn resize(namespace: &Namespace, size: &str) -> Result<()> {
+    await_field(namespace, FIRST, REQUEST, size)?;
+    namespace.told(CLUSTER, "Ready", "Resizing", PATIENCE)?;
+    let done = json!({ "status": { "capacity": { "storage": size } } }).to_string();
+    namespace.kubectl(&["patch", FIRST, "--subresource=status", "--type=merge", "-p", &done])?;
+    await_field(namespace, CLUSTER, ".status.volumeSize", size)?;
+    namespace.ready(CLUSTER).map(drop)
+}
+
+/// A class that cannot expand is named and the size can be taken back; then the volume grows by an edit and by itself, without a restart;
+/// new members get the grown size, and their volumes go with them.
+#[test]
+fn volumes_grow_without_a_restart() -> Result<()> {
+    let namespace = Namespace::new("growth")?;
+    let class = |expands: bool| {
+        json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "rancher.io/local-path",
+            "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": expands,
+        })
+    };
+    apply_beside(&namespace, class(false))?;
+    namespace.apply(&manifest::cluster("disk", 1).replace("256Mi", &format!("64Mi, storageClassName: {}", namespace.name)))?;
+    namespace.ready(CLUSTER)?;
+    let pod = namespace.pod_field("disk-s0-0", ".metadata.uid")?;
+
+    set_storage(&namespace, &json!({ "size": "1Ti" }))?;
+    let refused = namespace.told(CLUSTER, "Degraded", "ResizeFailed", PATIENCE)?;
+    assert!(refused.message.contains("must support resize"), "{refused:?}");
+    set_storage(&namespace, &json!({ "size": "64Mi" }))?;
+    namespace.ready(CLUSTER)?;
+
+    apply_beside(&namespace, class(true))?;
+    set_storage(&namespace, &json!({ "size": "65Mi" }))?;
+    resize(&namespace, "65Mi")?;
+    let shrunk = set_storage(&namespace, &json!({ "size": "64Mi" }));
+    assert!(shrunk.is_err_and(|error| error.to_string().contains("may not shrink")));
+
+    // The log's first segments alone take a tenth of so small a volume.
+    set_storage(
+        &namespace,
+        &json!({ "autoGrow": { "atPercent": 10, "byPercent": 100, "max": "100Mi" } }),
+    )?;
+    resize(&namespace, "100Mi")?;
+
+    namespace.kubectl(&["scale", CLUSTER, "--replicas=3"])?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.field("pvc/data-disk-s0-2", ".status.capacity.storage")?, "100Mi");
+    assert_ne!(namespace.field(CLUSTER, ".status.shards[0].members[0].storageRoom")?, "");
+    namespace.kubectl(&["scale", CLUSTER, "--replicas=1"])?;
+    await_field(&namespace, "pvc", ".items[*].metadata.name", "data-disk-s0-0")?;
+    assert_eq!(namespace.pod_field("disk-s0-0", ".metadata.uid")?, pod);
+    Ok(())
+}
+
+/// Under load: first the primary's pod and claim are deleted, which is timed; then the two other claims at once, while their pods run.
+#[test]
+fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
+    let namespace = Namespace::new("claims")?;
+    let (probe, acme) = probe::store(&namespace, "disk", 3, "")?;
+    assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
+    let (before, primary) = (namespace.voters("disk")?, namespace.primary("disk")?);
+    let replaced = |count: usize| {
+        wait::until_true(&format!("{count} new members, and Ready"), 2 * PATIENCE, || {
+            let voters = namespace.voters("disk")?;
+            let new = voters.iter().filter(|(pod, id)| before.get(*pod) != Some(*id));
+            Ok(new.count() == count && namespace.condition(CLUSTER, "Ready", "True")?)
+        })
+    };
+    let load = probe.load(&acme, "claims", 1, 30)?;
+
+    let begun = Instant::now();
+    namespace.kubectl(&["delete", &format!("pvc/data-{primary}"), &format!("pod/{primary}"), "--wait=false"])?;
+    namespace.await_condition(CLUSTER, "Degraded", "True")?;
+    replaced(1)?;
+    println!(
+        "pod and volume lost: full redundancy after {:.1?} (the bar is 30 s)",
+        begun.elapsed()
+    );
+
+    for pod in before.keys().filter(|pod| **pod != primary) {
+        namespace.kubectl(&["delete", &format!("pvc/data-{pod}"), "--wait=false"])?;
+    }
+    namespace.told(CLUSTER, "Degraded", "VolumeLost", PATIENCE)?;
+    replaced(3)?;
+    load.report()?.assert_sound();
+    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
+    Ok(())
+}
+
+/// The cluster grows into a claim of its own that is bound to a disk of a node that does not exist.
+#[test]
+fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
+    let namespace = Namespace::new("stranded")?;
+    namespace.apply(&manifest::cluster("disk", 1))?;
+    set_storage(&namespace, &json!({ "retention": { "whenScaled": "Retain" } }))?;
+    namespace.ready(CLUSTER)?;
+    let (size, modes) = (json!({ "storage": "256Mi" }), json!(["ReadWriteOnce"]));
+    let term = json!({ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"] }] });
+    let volume = json!({
+        "capacity": size, "accessModes": modes, "local": { "path": "/disk" },
+        "nodeAffinity": { "required": { "nodeSelectorTerms": [term] } },
+    });
+    apply_beside(
+        &namespace,
+        json!({ "apiVersion": "v1", "kind": "PersistentVolume", "spec": volume }),
+    )?;
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "metadata": { "name": "data-disk-s0-1", "labels": namespace.json(&["get", FIRST])?.pointer("/metadata/labels") },
+        "spec": { "accessModes": modes, "resources": { "requests": size }, "storageClassName": "", "volumeName": namespace.name },
+    });
+    namespace.apply(&claim.to_string())?;
+    await_field(&namespace, "pvc/data-disk-s0-1", ".status.phase", "Bound")?;
+
+    namespace.kubectl(&["scale", CLUSTER, "--replicas=3"])?;
+    namespace.ready(CLUSTER)?;
+    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=VolumeDeleted"])?;
+    assert!(told.contains("data-disk-s0-1: it is local to the node gone"), "{told}");
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! Members on a Kubernetes cluster of several nodes: spread, a drain, and the loss of a node with its disk.
+//!
+//! A program of its own, for `make test-nodes`: it needs three workers, and destroys one. What must outlive that (the operator, DNS, the
+//! provisioner of volumes, the pod that makes the load) is kept on the control plane.
+
+use std::{
+    collections::BTreeSet,
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_e2e::{
+    kubectl, manifest,
+    namespace::{Namespace, PATIENCE},
+    probe::{Credentials, Probe},
+    wait,
+};
+
+const CLUSTER: &str = "kvcluster/spread";
+const CONTROL_PLANE: &str = "--selector=node-role.kubernetes.io/control-plane";
+const WORKERS: &str = "--selector=!node-role.kubernetes.io/control-plane";
+const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
+
+#[test]
+fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
+    let workers = kubectl::run(&["get", "nodes", WORKERS, "-o", "name"])?;
+    ensure!(workers.lines().count() == 3, "three workers are needed: run `make test-nodes`");
+    let namespace = Namespace::new("nodes")?;
+    let probe = gather_on_the_control_plane(&namespace)?;
+    namespace.apply(&manifest::store("spread", 3, ""))?;
+    namespace.ready(CLUSTER)?;
+    namespace.ready("tenant/acme")?;
+    let acme = Credentials::of(&namespace, "acme")?;
+    let nodes = namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?;
+    assert_eq!(nodes.split(' ').collect::<BTreeSet<_>>().len(), 3, "a host each: {nodes}");
+
+    let load = probe.load(&acme, "drain", 2, 15)?;
+    drain(&namespace)?;
+    let report = load.report()?;
+    println!("a node drained under load: {report:?}");
+    report.assert_sound();
+
+    // Kubernetes takes 40 to 60 s to remove the pods of a deleted node.
+    let load = probe.load(&acme, "loss", 1, 60)?;
+    lose(&namespace)?;
+    let report = load.report()?;
+    println!("a node lost under load: {report:?}");
+    report.assert_sound();
+    Ok(())
+}
+
+/// Leaves the workers empty, and the control plane closed to members.
+fn gather_on_the_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
+    kubectl::run(&["taint", "nodes", CONTROL_PLANE, &format!("{TAINT}-")])?;
+    let everything = ["--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
+    kubectl::run(&[&["drain", WORKERS, "--grace-period=3", "--timeout=90s"][..], &everything].concat())?;
+    let probe = Probe::start(namespace)?;
+    for system in ["kube-system", "local-path-storage", "kvfleet-system"] {
+        kubectl::run(&["--namespace", system, "rollout", "status", "deployment", "--timeout=90s"])?;
+    }
+    kubectl::run(&["taint", "nodes", CONTROL_PLANE, TAINT])?;
+    kubectl::run(&["uncordon", WORKERS])?;
+    Ok(probe)
+}
+
+/// Two nodes are cordoned, so leadership has one place to go. Only one can be drained, and its member waits for it with its volume.
+fn drain(namespace: &Namespace) -> Result<()> {
+    let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
+    let mut followers = before.keys().filter(|pod| **pod != primary);
+    let (second, successor) = followers.next().zip(followers.next()).context("two followers")?;
+    let node = namespace.pod_field(&primary, ".spec.nodeName")?;
+    let second_node = namespace.pod_field(second, ".spec.nodeName")?;
+    kubectl::run(&["cordon", &second_node])?;
+    kubectl::run(&["cordon", &node])?;
+    let took = wait::until_true("the member on the open node leads", Duration::from_secs(45), || {
+        Ok(namespace.primary("spread")? == *successor)
+    })?;
+    println!("leadership left the cordoned nodes after {took:.1?}");
+
+    let members = "--pod-selector=app.kubernetes.io/name=kvnode";
+    kubectl::run(&["drain", &node, members, "--delete-emptydir-data", "--timeout=60s"])?;
+    namespace.told(CLUSTER, "Degraded", "MemberMissing", PATIENCE)?;
+    let refused = kubectl::run(&["drain", &second_node, members, "--delete-emptydir-data", "--timeout=3s"]);
+    assert!(
+        refused.as_ref().is_err_and(|error| error.to_string().contains("disruption budget")),
+        "{refused:?}"
+    );
+
+    kubectl::run(&["uncordon", WORKERS])?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.voters("spread")?, before, "a drain costs no volume");
+    Ok(())
+}
+
+/// The primary's machine dies, and its Node is deleted, as a cloud's controller would do it.
+fn lose(namespace: &Namespace) -> Result<()> {
+    let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
+    let node = namespace.pod_field(&primary, ".spec.nodeName")?;
+    let engine = std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: run `make test-nodes`")?;
+    // Not `kill`: the engine's restart policy could bring the node back.
+    let stopped = Command::new(&engine).args(["stop", "-t", "0", &node]).output()?;
+    ensure!(
+        stopped.status.success(),
+        "{engine} stop {node}: {}",
+        String::from_utf8_lossy(&stopped.stderr)
+    );
+    let begun = Instant::now();
+    kubectl::run(&["delete", "node", &node])?;
+    namespace.await_condition(CLUSTER, "Degraded", "True")?;
+    wait::until_true("Kubernetes removes the pod", PATIENCE, || {
+        Ok(namespace.pod_field(&primary, ".spec.nodeName")? != node)
+    })?;
+    let removed = begun.elapsed();
+    let (after, _) = wait::until("a new member votes", PATIENCE, || {
+        let voters = namespace.voters("spread")?;
+        let is_new = voters.get(&primary).is_some_and(|id| before.get(&primary) != Some(id));
+        Ok((is_new && namespace.condition(CLUSTER, "Ready", "True")?).then_some(voters))
+    })?;
+    println!(
+        "node lost: its pod was removed after {removed:.1?}, full redundancy after {:.1?}",
+        begun.elapsed()
+    );
+    for (pod, id) in before.iter().filter(|(pod, _)| **pod != primary) {
+        assert_eq!(after.get(pod), Some(id), "{pod} is who it was");
+    }
+    Ok(())
+}

@@ -1,0 +1,184 @@
+//! Volumes grow and go, and a primary leaves a cordoned node.
+//!
+//! In: an [`Act`] of the plan. Out: writes, each on the condition that the object is the one that was seen. Before a claim is deleted,
+//! what the decision rests on is read again from the API server itself. Absent: the decision.
+
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{PersistentVolumeClaim, Pod},
+};
+use kube::{
+    Api, ResourceExt,
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    runtime::events::EventType,
+};
+use kvfleet_crds::KvCluster;
+use kvfleet_units::quantity;
+use serde_json::json;
+
+use super::pods::{evict, make_again};
+use crate::{
+    cluster::{
+        observe::{
+            Claim, Member, Observed,
+            nodes::{Remembered, lost_node},
+            volumes::{ANNOTATION_GROWN_TO, Loss},
+        },
+        plan::volumes::Act,
+    },
+    error::{Error, Kind},
+    runtime::context::Context,
+};
+
+/// When a resize that was refused is tried again: a StorageClass or a quota may have been changed.
+const AFTER_REFUSAL: Duration = Duration::from_secs(20);
+/// When one that failed otherwise is. In between the rest of the plan has its turn.
+const AFTER_FAILURE: Duration = Duration::from_secs(2);
+/// A member of an earlier version chooses its successor itself, who may be on a cordoned node too.
+const BETWEEN_HANDOVERS: Duration = Duration::from_secs(30);
+
+/// Does what is due.
+///
+/// # Errors
+/// [`Error::Waits`]; [`Error::Kubernetes`]; [`Error::Member`].
+pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Remembered, act: &Act) -> Result<(), Error> {
+    let namespace = observed.namespace();
+    match act {
+        Act::AwaitGrowth { .. } | Act::AwaitSet { .. } | Act::Wait(_) => Ok(()),
+        Act::Grow { claims, to } => {
+            // One that is refused does not keep the others small.
+            let mut all = Ok(());
+            for name in claims {
+                let grown = grow(context, observed, claim(observed, name)?, *to).await;
+                all = all.and(grown);
+            }
+            note_resize(observed, remembered, all)
+        }
+        Act::RemakeSet { .. } => {
+            let deleted = orphan_pods(context, observed).await;
+            note_resize(observed, remembered, deleted)
+        }
+        Act::DeleteLost { claim: name, loss } => {
+            let claim = claim(observed, name)?;
+            if matches!(loss, Loss::NodeGone(_)) && lost_node(context, claim).await?.is_none() {
+                return Err(Error::Waits(format!("the node of the volume claim {name} is back")));
+            }
+            delete(context, observed, claim, EventType::Warning, act).await
+        }
+        Act::DeleteRetired { claim: name, pod } => {
+            let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
+            let read = pods.get_metadata_opt(pod).await;
+            if read.map_err(Error::kubernetes(format!("read Pod {namespace}/{pod}")))?.is_some() {
+                return Err(Error::Waits(format!("{pod} still uses the volume claim {name}")));
+            }
+            delete(context, observed, claim(observed, name)?, EventType::Normal, act).await
+        }
+        Act::Evict(pod) => evict(context, &namespace, member(observed, pod)?).await,
+        Act::DeletePod(pod) => make_again(context, &namespace, member(observed, pod)?, "its volume claim was deleted").await,
+        Act::HandOver { from, to } => {
+            remembered.next_handover = Some(Instant::now() + BETWEEN_HANDOVERS);
+            let address = member(observed, from)?.seen.as_ref().and_then(|pod| pod.address);
+            let (Some(admin), Some(address)) = (&observed.admin, address) else {
+                return Ok(());
+            };
+            let done = admin.transfer_leadership_to(address, to).await;
+            done.map_err(Error::member(format!("move leadership away from {from}")))
+        }
+    }
+}
+
+fn claim<'a>(observed: &'a Observed, name: &str) -> Result<&'a Claim, Error> {
+    let found = observed.claims.iter().find(|claim| claim.name_any() == name);
+    found.ok_or_else(|| Error::Waits(format!("the volume claim {name} is not there")))
+}
+
+fn member<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Member, Error> {
+    let found = observed.members.iter().find(|member| member.pod == pod);
+    found.ok_or_else(|| Error::Waits(format!("{pod} is not there")))
+}
+
+/// A refusal is no failure of the pass: status tells it for as long as the volumes are too small.
+fn note_resize(observed: &Observed, remembered: &mut Remembered, result: Result<(), Error>) -> Result<(), Error> {
+    remembered.generation = observed.cluster.metadata.generation;
+    let before = remembered.resize.take().and_then(|(_, why)| why);
+    let Err(error) = result else { return Ok(()) };
+    if let Error::Kubernetes { what, source } = &error
+        && let kube::Error::Api(status) = source.as_ref()
+        && (status.code == 403 || error.kind() == Kind::Refused)
+    {
+        remembered.resize = Some((Instant::now() + AFTER_REFUSAL, Some(format!("cannot {what}: {}", status.message))));
+        return Ok(());
+    }
+    remembered.resize = Some((Instant::now() + AFTER_FAILURE, before));
+    Err(error)
+}
+
+/// Whether it was written. If the object has changed or gone since it was seen, the next look decides again.
+fn written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
+    match result {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
+        Err(error) => Err(Error::kubernetes(what)(error)),
+    }
+}
+
+/// Under the claim's version: a person may have asked for more in the meantime.
+async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) -> Result<(), Error> {
+    let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::text(to));
+    let is_automatic = observed.cluster.spec.storage.size.bytes().is_ok_and(|stated| stated < to);
+    let patch = json!({
+        "metadata": {
+            "resourceVersion": claim.resource_version(),
+            "annotations": { ANNOTATION_GROWN_TO: is_automatic.then_some(&size) },
+        },
+        "spec": { "resources": { "requests": { "storage": size } } },
+    });
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
+    let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
+    if written(patched, format!("expand the volume claim {name} to {size}"))? {
+        tracing::info!(namespace, name, size, "a volume claim asks for more");
+    }
+    Ok(())
+}
+
+async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
+    let Some(set) = &observed.set else { return Ok(()) };
+    let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
+    let parameters = DeleteParams::orphan().preconditions(Preconditions {
+        uid: set.uid.clone(),
+        resource_version: None,
+    });
+    let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
+    if written(
+        api.delete(&name, &parameters).await,
+        format!("delete the StatefulSet {name} without its pods"),
+    )? {
+        tracing::info!(namespace, name, "the StatefulSet is made again with another volume size");
+    }
+    Ok(())
+}
+
+async fn delete(context: &Context, observed: &Observed, claim: &Claim, severity: EventType, act: &Act) -> Result<(), Error> {
+    let (namespace, name, cluster) = (observed.namespace(), claim.name_any(), observed.cluster.as_ref());
+    // The cache may not show yet that the cluster was paused, scaled up again, or told to retain.
+    let clusters: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
+    let live = clusters.get_metadata(&cluster.name_any()).await;
+    let live = live.map_err(Error::kubernetes(format!("read the KvCluster before deleting {name}")))?;
+    if live.uid() != cluster.uid() || live.metadata.generation != cluster.metadata.generation {
+        return Err(Error::Waits("the KvCluster has just changed".to_owned()));
+    }
+    let as_seen = DeleteParams::default().preconditions(Preconditions {
+        uid: claim.uid(),
+        resource_version: claim.resource_version(),
+    });
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
+    if written(api.delete(&name, &as_seen).await, format!("delete the volume claim {name}"))? {
+        tracing::info!(namespace, "{act}");
+        context
+            .event(cluster, severity, "VolumeDeleted", "DeleteVolume", act.to_string())
+            .await;
+    }
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! What nodes and PersistentVolumes mean for the members: who is on a cordoned node, and whose volume went with its node.
+//!
+//! In: the pods and claims as seen, and for a pod that cannot be scheduled a few uncached reads. Out: [`Surroundings`]. What cannot be
+//! read, for lack of a right or otherwise, is no loss. Absent: nodes that are only not ready: they may come back with their disks.
+
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, PersistentVolume, PersistentVolumeClaim};
+use kube::{Api, ResourceExt, api::ListParams};
+use kvfleet_crds::{cluster::Formation, names::ClusterNames};
+
+use super::{Member, Observed, Surroundings, pod_state::PodState};
+use crate::{
+    error::{Error, chain},
+    runtime::context::Context,
+};
+
+/// How long the answers about pods that cannot be scheduled are used.
+const FRESH: Duration = Duration::from_secs(5);
+const HOSTNAME: &str = "kubernetes.io/hostname";
+/// On a claim: the node for which the scheduler had it provisioned.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+
+/// What is remembered between two looks.
+#[derive(Default)]
+pub struct Remembered {
+    /// When it was last asked, the uids of the pods and claims at that time, and the answers.
+    asked: Option<(Instant, Vec<Option<String>>, Surroundings)>,
+    /// After a failed resize: when to try again, and the refusal if it was one.
+    pub resize: Option<(Instant, Option<String>)>,
+    /// The generation of the spec at that failure: an edit is tried at once.
+    pub generation: Option<i64>,
+    /// Before this, leadership is not moved off a cordoned node again.
+    pub next_handover: Option<Instant>,
+}
+
+pub async fn look(context: &Context, observed: &Observed, remembered: &mut Remembered) -> Surroundings {
+    let now = Instant::now();
+    let has_volumes = !observed.cluster.spec.storage.is_in_memory() && observed.formation() == Formation::Formed;
+    let stuck: Vec<&Member> = observed
+        .members
+        .iter()
+        .filter(|member| has_volumes && is_unschedulable(member))
+        .collect();
+    let mut found = Surroundings::default();
+    let before = remembered.asked.take();
+    if !stuck.is_empty() {
+        let pods = stuck.iter().map(|member| member.seen.as_ref()?.uid.clone());
+        let uids: Vec<_> = pods.chain(observed.claims.iter().map(|claim| claim.uid())).collect();
+        let asked = match before.filter(|(at, known, _)| at.elapsed() < FRESH && *known == uids) {
+            Some(asked) => asked,
+            None => (now, uids, Box::pin(ask(context, observed, &stuck)).await),
+        };
+        found = asked.2.clone();
+        remembered.asked = Some(asked);
+    }
+    if remembered.generation != observed.cluster.metadata.generation {
+        remembered.resize = None;
+    }
+    let is_cordoned = |member: &&Member| {
+        let node = member.seen.as_ref().and_then(|pod| pod.node.as_deref());
+        node.is_some_and(|node| context.caches.is_cordoned(node))
+    };
+    Surroundings {
+        cordoned: observed
+            .members
+            .iter()
+            .filter(is_cordoned)
+            .map(|member| member.pod.clone())
+            .collect(),
+        handed_over_lately: remembered.next_handover.is_some_and(|at| now < at),
+        resize_backs_off: remembered.resize.as_ref().is_some_and(|(at, _)| now < *at),
+        resize_refusal: remembered.resize.as_ref().and_then(|(_, why)| why.clone()),
+        ..found
+    }
+}
+
+fn is_unschedulable(member: &Member) -> bool {
+    let pod = member.seen.as_ref();
+    pod.is_some_and(|pod| pod.node.is_none() && !pod.deleting && matches!(pod.state, PodState::Blocked(_)))
+}
+
+async fn ask(context: &Context, observed: &Observed, stuck: &[&Member]) -> Surroundings {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &observed.namespace());
+    let mut found = Surroundings::default();
+    for Member { pod, .. } in stuck {
+        let name = format!("{}-{pod}", ClusterNames::claim_template());
+        match observed.claims.iter().find(|claim| claim.name_any() == name) {
+            Some(claim) => match lost_node(context, claim).await {
+                Ok(node) => found.stranded.extend(node.map(|node| (pod.clone(), node))),
+                Err(error) => tracing::debug!(pod, error = %chain(&error), "it is not known whether its volume's node exists"),
+            },
+            None => {
+                if matches!(claims.get_metadata_opt(&name).await, Ok(None)) {
+                    found.unclaimed.push(pod.clone());
+                }
+            }
+        }
+    }
+    found
+}
+
+/// The node that the claim's volume is local to, if the API server itself says that it no longer exists.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn lost_node(context: &Context, claim: &PersistentVolumeClaim) -> Result<Option<String>, Error> {
+    let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) else {
+        return Ok(None);
+    };
+    let volumes: Api<PersistentVolume> = Api::all(context.client.clone());
+    let volume = volumes
+        .get(name)
+        .await
+        .map_err(Error::kubernetes(format!("read PersistentVolume {name}")))?;
+    let Some(node) = local_to(&volume, claim.annotations().get(SELECTED_NODE).map(String::as_str)) else {
+        return Ok(None);
+    };
+    let nodes: Api<Node> = Api::all(context.client.clone());
+    let failed = || Error::kubernetes(format!("read Node {node}"));
+    if nodes.get_metadata_opt(node).await.map_err(failed())?.is_some() {
+        return Ok(None);
+    }
+    // A host name need not be the name of its Node. A label's value has at most 63 characters.
+    let labelled = ListParams::default().labels(&format!("{HOSTNAME}={node}"));
+    let is_gone = node.len() > 63 || nodes.list_metadata(&labelled).await.map_err(failed())?.items.is_empty();
+    Ok(is_gone.then(|| node.to_owned()))
+}
+
+/// The only node at which a volume can be used. A zone is none, even when it has no node at the moment. CSI drivers for local disks use
+/// labels of their own, which are recognised by holding the name of the node that the scheduler selected.
+fn local_to<'a>(volume: &'a PersistentVolume, selected: Option<&str>) -> Option<&'a str> {
+    let required = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
+    let [term] = required.node_selector_terms.as_slice() else {
+        return None;
+    };
+    let node = |requirement: &'a NodeSelectorRequirement| {
+        let [value] = requirement.values.as_deref()? else { return None };
+        let names_a_node = [HOSTNAME, "metadata.name"].contains(&requirement.key.as_str()) || selected == Some(value.as_str());
+        (requirement.operator == "In" && names_a_node).then_some(value.as_str())
+    };
+    term.match_expressions.iter().chain(&term.match_fields).flatten().find_map(node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_that_can_follow_its_pod_is_local_to_no_node() {
+        let term = |key: &str, operator: &str, values: &str| {
+            format!("{{matchExpressions: [{{key: {key}, operator: {operator}, values: [{values}]}}]}}")
+        };
+        for (terms, expected) in [
+            (term(HOSTNAME, "In", "host"), Some("host")),
+            (term("topology.topolvm.io/node", "In", "a"), Some("a")),
+            (term("metadata.name", "In", "b").replace("Expressions", "Fields"), Some("b")),
+            (term("topology.kubernetes.io/zone", "In", "west-1"), None),
+            (term(HOSTNAME, "In", "a, b"), None),
+            (term(HOSTNAME, "NotIn", "a"), None),
+            (format!("{}, {}", term(HOSTNAME, "In", "a"), term(HOSTNAME, "In", "b")), None),
+        ] {
+            let text = format!("{{spec: {{nodeAffinity: {{required: {{nodeSelectorTerms: [{terms}]}}}}}}}}");
+            assert_eq!(local_to(&serde_yaml::from_str(&text).unwrap(), Some("a")), expected, "{terms}");
+        }
+        assert_eq!(local_to(&PersistentVolume::default(), Some("a")), None);
+    }
+}

@@ -1,0 +1,220 @@
+//! The volumes of a shard: how large, how full, and which are lost.
+//!
+//! In: the claims, the members' reports, and what [`super::nodes`] looked up. Out: [`Volumes`], of this cluster's claims alone. Absent:
+//! reads, and what is to be done.
+
+use std::{collections::BTreeMap, fmt};
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt;
+use kvfleet_api::admin::DiskRoom;
+use kvfleet_crds::cluster::{AutoGrow, WhenScaled};
+use kvfleet_units::quantity;
+
+use super::{Claim, Observed, Surroundings, claims};
+use crate::cluster::shard::replicas;
+
+/// On a claim: the size that `storage.autoGrow` chose. It tells that growth, which all volumes of the shard follow, from a person's.
+pub const ANNOTATION_GROWN_TO: &str = "kvfleet.dev/grown-to";
+
+#[derive(Clone, Debug, Default)]
+pub struct Volumes {
+    /// Those of the members that there are to be, by ordinal.
+    pub wanted: Vec<Volume>,
+    /// Those beyond `replicas`.
+    pub surplus: Vec<Volume>,
+    /// `storage.size`, bytes.
+    pub size: u64,
+    pub auto_grow: Option<AutoGrow>,
+    pub when_scaled: WhenScaled,
+    /// The size in the StatefulSet's claim template, bytes.
+    pub template: Option<u64>,
+    pub surroundings: Surroundings,
+}
+
+/// Sizes are bytes.
+#[derive(Clone, Debug, Default)]
+pub struct Volume {
+    pub claim: String,
+    pub pod: String,
+    /// Whether its pod is there and has a node: such a pod keeps a deleted claim from going.
+    pub in_use: bool,
+    pub requested: u64,
+    /// None unless the claim is bound.
+    pub capacity: Option<u64>,
+    /// See [`ANNOTATION_GROWN_TO`]; 0 without it.
+    pub grown_to: u64,
+    /// The storage driver's words about an expansion that fails.
+    pub resize_error: Option<String>,
+    pub loss: Option<Loss>,
+    /// Its file system, if its member reports it.
+    pub disk: Option<DiskRoom>,
+    /// What its member's files take.
+    pub used: u64,
+}
+
+/// Why a volume cannot be kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Its claim is being deleted, which cannot be undone.
+    Deleted,
+    /// Its claim's phase is `Lost`.
+    VolumeGone,
+    /// It is local to this node, which no longer exists.
+    NodeGone(String),
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Loss::Deleted => formatter.write_str("is being deleted"),
+            Loss::VolumeGone => formatter.write_str("has lost its PersistentVolume"),
+            Loss::NodeGone(node) => write!(formatter, "is local to the node {node}, which is gone"),
+        }
+    }
+}
+
+impl Volumes {
+    pub fn of(observed: &Observed) -> Self {
+        let (names, storage) = (observed.names(), &observed.cluster.spec.storage);
+        let id = claims::cluster_id(observed).ok();
+        let own = observed
+            .claims
+            .iter()
+            .filter(|claim| id.is_some() && claims::cluster_of(claim) == id.as_deref());
+        let mut wanted: BTreeMap<u32, Volume> = own
+            .filter_map(|claim| {
+                let ordinal = claims::ordinal(&names, &claim.name_any())?;
+                Some((ordinal, see(observed, claim, names.pod(observed.shard, ordinal))))
+            })
+            .collect();
+        let surplus = wanted.split_off(&replicas(&observed.cluster));
+        let template = observed.set.as_ref().and_then(|set| set.claim_size.as_deref());
+        Volumes {
+            wanted: wanted.into_values().collect(),
+            surplus: surplus.into_values().collect(),
+            size: storage.size.bytes().unwrap_or_default(),
+            auto_grow: storage.auto_grow.clone(),
+            when_scaled: storage.retention.when_scaled,
+            template: template.and_then(|text| quantity::parse(text).ok()),
+            surroundings: observed.surroundings.clone(),
+        }
+    }
+
+    /// Whether this pod alone keeps its data from being destroyed, because its claim was deleted.
+    pub fn goes_with(&self, pod: &str) -> bool {
+        let mut all = self.wanted.iter().chain(&self.surplus);
+        all.any(|volume| volume.pod == pod && volume.in_use && volume.loss == Some(Loss::Deleted))
+    }
+
+    /// What every volume is to have at least: the spec's size, or what automatic growth has made of it.
+    pub fn agreed_size(&self) -> u64 {
+        self.wanted.iter().map(|volume| volume.grown_to).fold(self.size, u64::max)
+    }
+
+    /// The smallest volume, without what a driver has rounded up or not delivered yet.
+    pub fn smallest(&self) -> Option<u64> {
+        self.wanted
+            .iter()
+            .filter_map(|volume| Some(volume.capacity?.min(volume.requested)))
+            .min()
+    }
+
+    /// The size of a new member's volume. Where a person has expanded all volumes, the data may no longer fit the spec's size.
+    pub fn size_for_new(&self) -> u64 {
+        self.agreed_size().max(self.smallest().unwrap_or_default())
+    }
+}
+
+fn see(observed: &Observed, claim: &Claim, pod: String) -> Volume {
+    let member = observed.members.iter().find(|member| member.pod == pod);
+    let report = member.and_then(|member| member.report.as_ref());
+    let status = claim.status.as_ref();
+    let phase = status.and_then(|status| status.phase.as_deref());
+    let requests = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
+    let requested = bytes(requests).unwrap_or_default();
+    let grown_to = claim
+        .annotations()
+        .get(ANNOTATION_GROWN_TO)
+        .and_then(|text| quantity::parse(text).ok());
+    let mut conditions = status.into_iter().flat_map(|status| status.conditions.iter().flatten());
+    let failed = conditions.find(|condition| condition.type_.ends_with("ResizeError") && condition.status == "True");
+    let loss = match (&claim.metadata.deletion_timestamp, phase) {
+        (Some(_), _) => Some(Loss::Deleted),
+        (None, Some("Lost")) => Some(Loss::VolumeGone),
+        (None, _) => observed.surroundings.stranded.get(&pod).cloned().map(Loss::NodeGone),
+    };
+    Volume {
+        claim: claim.name_any(),
+        pod,
+        in_use: member.and_then(|member| member.seen.as_ref()).is_some_and(|pod| pod.node.is_some()),
+        requested,
+        capacity: bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound")),
+        // An edited annotation must not order more storage than its own claim has asked for.
+        grown_to: grown_to.unwrap_or_default().min(requested),
+        resize_error: failed.map(|condition| condition.message.clone().unwrap_or_else(|| condition.type_.clone())),
+        loss,
+        disk: report.and_then(|report| report.disk),
+        used: report.map_or(0, |report| report.storage_used),
+    }
+}
+
+/// The API server writes a quantity that is no whole number, such as `1.1Gi`, in thousandths.
+fn bytes(resources: Option<&BTreeMap<String, Quantity>>) -> Option<u64> {
+    let text = resources?.get("storage")?.0.as_str();
+    match text.strip_suffix('m') {
+        Some(thousandths) => Some(thousandths.parse::<u64>().ok()? / 1_000),
+        None => quantity::parse(text).ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvfleet_crds::cluster::{Formation, ShardStatus};
+
+    use super::*;
+    use crate::cluster::fixtures::observed;
+
+    /// Each claim: its name, its cluster, its size, and what it says that it has grown to.
+    fn volumes(claims: &[(&str, &str, &str, &str)]) -> Volumes {
+        let mut observed = observed("{storage: {size: 1Gi}}");
+        observed.status.cluster_id = Some("ours".to_owned());
+        observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
+        for (name, id, size, grown) in claims {
+            let text = format!(
+                "{{metadata: {{name: {name}, labels: {{kvfleet.dev/cluster-id: {id}}}, annotations: {{{ANNOTATION_GROWN_TO}: '{grown}'}}}}, \
+                 spec: {{resources: {{requests: {{storage: {size}}}}}}}, status: {{phase: Bound, capacity: {{storage: {size}}}}}}}"
+            );
+            observed.claims.push(Arc::new(serde_yaml::from_str(&text).unwrap()));
+        }
+        Volumes::of(&observed)
+    }
+
+    #[test]
+    fn only_claims_of_our_names_and_our_id_are_volumes() {
+        let seen = volumes(&[
+            ("data-prod-s0-0", "ours", "1Gi", ""),
+            ("backup-0", "ours", "1Gi", ""),
+            ("data-prod-s0-3", "theirs", "1Gi", ""),
+            ("data-prod-s0-4", "ours", "1Gi", ""),
+        ]);
+        let names = |volumes: &[Volume]| volumes.iter().map(|volume| volume.claim.clone()).collect::<Vec<_>>();
+        assert_eq!(names(&seen.wanted), ["data-prod-s0-0"]);
+        assert_eq!(names(&seen.surplus), ["data-prod-s0-4"]);
+    }
+
+    #[test]
+    fn a_new_volume_is_as_large_as_the_data_may_need() {
+        for (first, grown, second, agreed, new) in [
+            ("5Gi", "", "1Gi", 1 << 30, 1 << 30),
+            ("5Gi", "", "1181116006400m", 1 << 30, 1_181_116_006),
+            ("2Gi", "2Gi", "1Gi", 2 << 30, 2 << 30),
+            ("2Gi", "1Pi", "1Gi", 2 << 30, 2 << 30),
+        ] {
+            let seen = volumes(&[("data-prod-s0-0", "ours", first, grown), ("data-prod-s0-1", "ours", second, "")]);
+            assert_eq!((seen.agreed_size(), seen.size_for_new()), (agreed, new), "{first} {grown} {second}");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! How large the volumes are to be, and the way there.
+//!
+//! In: [`Volumes`]. Out: an [`Act`], or none. Everything follows from the claims and the set as they are, so a crash at any write loses
+//! nothing. Absent: shrinking; a volume that is larger than needed is left alone.
+
+use kvfleet_crds::cluster::AutoGrow;
+
+use super::Act;
+use crate::cluster::observe::volumes::{Volume, Volumes};
+
+const MEBI: u64 = 1 << 20;
+
+/// The write that is due. The template comes first: where a class cannot expand, new volumes are the way to the new size.
+pub fn next(volumes: &Volumes) -> Option<Act> {
+    if volumes.surroundings.resize_backs_off {
+        return None;
+    }
+    if let Some(size) = template_due(volumes) {
+        return Some(Act::RemakeSet { size });
+    }
+    let to = target(volumes);
+    let claims = names(too_small(volumes).filter(|volume| volume.requested < to))?;
+    Some(Act::Grow { claims, to })
+}
+
+/// What is not as large as it is to be.
+pub fn awaited(volumes: &Volumes) -> Option<Act> {
+    if let Some(size) = template_due(volumes) {
+        return Some(Act::AwaitSet { size });
+    }
+    let claims = names(too_small(volumes))?;
+    Some(Act::AwaitGrowth {
+        claims,
+        to: target(volumes),
+    })
+}
+
+/// For people: why the volumes do not get there.
+pub fn failure(volumes: &Volumes) -> Option<String> {
+    let to = target(volumes);
+    let is_due = template_due(volumes).is_some() || too_small(volumes).any(|volume| volume.requested < to);
+    let failed = |volume: &Volume| Some(format!("{} is not expanded: {}", volume.claim, volume.resize_error.as_ref()?));
+    let refusal = volumes.surroundings.resize_refusal.clone().filter(|_| is_due);
+    refusal.or_else(|| too_small(volumes).find_map(failed))
+}
+
+fn template_due(volumes: &Volumes) -> Option<u64> {
+    let size = volumes.size_for_new();
+    (volumes.template? != size).then_some(size)
+}
+
+/// Only a claim that is bound can be expanded.
+fn too_small(volumes: &Volumes) -> impl Iterator<Item = &Volume> {
+    let to = target(volumes);
+    let kept = volumes.wanted.iter().filter(|volume| volume.loss.is_none());
+    kept.filter(move |volume| volume.capacity.is_some_and(|capacity| capacity < to))
+}
+
+fn names<'a>(volumes: impl Iterator<Item = &'a Volume>) -> Option<Vec<String>> {
+    let names: Vec<String> = volumes.map(|volume| volume.claim.clone()).collect();
+    (!names.is_empty()).then_some(names)
+}
+
+/// All members hold the same data, so all volumes follow the fullest.
+fn target(volumes: &Volumes) -> u64 {
+    let needs = volumes.wanted.iter().filter_map(|volume| need(volume, volumes.auto_grow.as_ref()?));
+    needs.fold(volumes.agreed_size(), u64::max)
+}
+
+/// The size that a full volume grows to. It is computed from the file system that was found full, not from the claim: a report from
+/// before an expansion then asks for the same size again, not for the next.
+fn need(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
+    let capacity = volume.capacity.filter(|capacity| *capacity >= volume.requested)?;
+    let disk = volume.disk?;
+    let (size, used) = match disk.size <= capacity {
+        true => (disk.size, disk.size.saturating_sub(disk.room)),
+        // A directory of a shared file system: a larger claim does not help against the files of others.
+        false => (capacity, volume.used),
+    };
+    let part = |percent: u32| size.saturating_mul(u64::from(percent)) / 100;
+    let larger = size.saturating_add(part(policy.by_percent)).checked_next_multiple_of(MEBI)?;
+    let larger = larger.min(policy.max.bytes().ok()?);
+    (used >= part(policy.at_percent) && larger > capacity).then_some(larger)
+}

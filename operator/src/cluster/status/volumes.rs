@@ -1,0 +1,105 @@
+//! What is wrong with the volumes, for the condition Degraded. No message holds a figure that moves with traffic.
+
+use kvfleet_api::admin::DiskRoom;
+use kvfleet_crds::conditions::{ConditionType, Reason, find};
+
+use crate::cluster::{
+    observe::{Member, Observed, volumes::Volumes},
+    plan::volumes::growth,
+};
+
+/// A volume is nearly full with less room than this, in percent of its size.
+const LOW: u64 = 10;
+/// And stays so up to this, because the log and compactions make the room swing.
+const RECOVERED: u64 = 15;
+
+/// The gravest finding.
+pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
+    let volumes = Volumes::of(observed);
+    let lost = volumes.wanted.iter();
+    let lost: Vec<String> = lost
+        .filter_map(|volume| Some(format!("the volume claim {} {}", volume.claim, volume.loss.as_ref()?)))
+        .collect();
+    if !lost.is_empty() {
+        return Some((
+            Reason::VOLUME_LOST,
+            format!("{}: Progressing says how the replacement goes", lost.join("; ")),
+        ));
+    }
+    let failure = growth::failure(&volumes).map(|why| {
+        format!(
+            "{why}. Remove that cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, with \
+             3 or more replicas, delete one claim at a time: its member is replaced, on a volume of storage.size"
+        )
+    });
+    let low = nearly_full(observed, &volumes);
+    if low.is_empty() {
+        return failure.map(|message| (Reason::RESIZE_FAILED, message));
+    }
+    let remedy = match (&failure, &volumes.auto_grow) {
+        (Some(failure), _) => failure.as_str(),
+        _ if observed.cluster.spec.storage.is_in_memory() => "delete records, or move tenants to a larger cluster",
+        (None, Some(_)) => "raise storage.autoGrow.max or storage.size, or delete records",
+        (None, None) => "raise storage.size, set storage.autoGrow, or delete records",
+    };
+    let message = format!(
+        "the volumes of {} are nearly full, and a full cluster refuses writes that add data: {remedy}",
+        low.join(", ")
+    );
+    Some((Reason::STORAGE_LOW, message))
+}
+
+/// A member's file system, cut down to its volume where it is shared with others.
+pub(super) fn disk(volumes: &Volumes, member: &Member) -> Option<DiskRoom> {
+    let disk = member.report.as_ref()?.disk?;
+    let volume = volumes.wanted.iter().find(|volume| volume.pod == member.pod);
+    let size = disk.size.min(volume.and_then(|volume| volume.capacity).unwrap_or(volumes.size));
+    Some(DiskRoom {
+        size,
+        room: disk.room.min(size),
+    })
+}
+
+fn nearly_full<'a>(observed: &'a Observed, volumes: &Volumes) -> Vec<&'a str> {
+    let told = find(&observed.status.conditions, ConditionType::DEGRADED).filter(|told| told.reason == Reason::STORAGE_LOW.as_str());
+    let is_low = |member: &&Member| {
+        let was_low = told.is_some_and(|told| told.message.contains(&format!(" {}", member.pod)));
+        let percent = if was_low { RECOVERED } else { LOW };
+        disk(volumes, member).map_or(was_low && member.report.is_none(), |disk| disk.room < disk.size / 100 * percent)
+    };
+    observed.members.iter().filter(is_low).map(|member| member.pod.as_str()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+    use kvfleet_api::admin::Role;
+    use kvfleet_crds::conditions::{Observation, transition};
+
+    use super::*;
+    use crate::cluster::fixtures::{observed, report};
+
+    #[test]
+    fn a_volume_is_called_low_before_it_is_full_and_until_it_has_recovered() {
+        let mut observed = observed("{storage: {size: 100Gi}}");
+        // The last is a directory of a large file system, which has more room than the volume's size.
+        for (size, room, is_low) in [
+            (100, 12, false),
+            (100, 9, true),
+            (100, 12, true),
+            (100, 16, false),
+            (9_000, 200, false),
+        ] {
+            let mut told = report(1, Role::Follower);
+            told.disk = Some(DiskRoom {
+                size: size << 30,
+                room: room << 30,
+            });
+            observed.members[1].report = Some(told);
+            let (reason, message) = trouble(&observed).unwrap_or((Reason::HEALTHY, String::new()));
+            assert_eq!(reason == Reason::STORAGE_LOW, is_low, "{room} of {size}");
+            let degraded = vec![Observation::new(ConditionType::DEGRADED, is_low, reason, message)];
+            observed.status.conditions = transition(&[], degraded, None, &Time(Timestamp::UNIX_EPOCH));
+        }
+    }
+}

@@ -14,6 +14,7 @@ use crate::cluster::{
     },
     validate::validate,
 };
+use crate::error::Error;
 
 /// One look at a cluster: what was seen, and what came of the steps.
 struct Look {

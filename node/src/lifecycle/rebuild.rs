@@ -8,7 +8,7 @@ use tokio::task::block_in_place;
 
 use super::error::LifecycleError;
 use crate::{
-    data_dir::{DataDir, RebuildOrder},
+    data_dir::{DataDir, RebuildOrder, known_members},
     log::{LogId, Wal},
     raft,
     state::Views,
@@ -24,6 +24,10 @@ pub(super) async fn carry_out(data_dir: &DataDir, log: &Wal, views: &Views, itse
         leader: 0,
         index: applied.index,
     });
+    // The address at which the group reached it is known to work; the advertised one may be a default that was never used.
+    let known = block_in_place(|| known_members(data_dir.path()));
+    let peer = known.iter().find(|member| member.name == itself.name).unwrap_or(itself).peer.clone();
+    let itself = &MemberAddress { peer, ..itself.clone() };
     let forced = raft::force_single_voter(log, applied, itself, order.term).await;
     forced.map_err(|error| LifecycleError::Failed(format!("the rebuild cannot be written to the log: {error}")))?;
     block_in_place(|| RebuildOrder::remove(data_dir.path()))?;

@@ -5,6 +5,7 @@
 //! no operator, and finalizers: a KvCluster goes by owner references.
 
 mod apply;
+mod calm;
 mod decide;
 mod execute;
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod notes;
 mod objects;
 mod observe;
 mod outcome;
+mod pace;
 mod plan;
 mod shard;
 mod shards;
@@ -20,15 +22,20 @@ mod status;
 mod validate;
 mod window;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
 use self::{
+    calm::Calm,
     notes::Notes,
     observe::{Observed, members::is_raising},
     outcome::Outcome,
+    pace::Pace,
     plan::Step,
     shard::shard,
     shards::Shards,
@@ -43,10 +50,15 @@ use crate::{
     },
 };
 
-/// How often members are asked while a group forms or has no primary.
-const URGENT: Duration = Duration::from_millis(200);
-/// How often members are asked otherwise: a leadership that moved without a pod's doing is seen within this.
-const CALM: Duration = Duration::from_secs(2);
+/// What is remembered of a cluster.
+#[derive(Default)]
+struct Followed {
+    shards: Shards,
+    /// Set while it is well.
+    calm: Option<Calm>,
+    /// Since when it has waited without a change.
+    waiting: Option<Instant>,
+}
 
 struct Clusters {
     context: Arc<Context>,
@@ -61,54 +73,66 @@ pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>) {
 impl Reconciler for Clusters {
     const KIND: &'static str = "KvCluster";
     type Object = KvCluster;
-    type Notes = Shards;
+    type Notes = Followed;
 
-    async fn reconcile(&self, cluster: &Arc<KvCluster>, memory: &mut Memory<Shards>) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, cluster: &Arc<KvCluster>, memory: &mut Memory<Followed>) -> Result<Option<Duration>, Error> {
         if cluster.metadata.deletion_timestamp.is_some() {
             // Its objects go with it; making one again would only delay that.
             return Ok(None);
         }
-        if memory.is_new {
-            self.context.forget_gone();
+        let (caches, followed) = (&self.context.caches, &mut memory.notes);
+        let pace = Pace::of(caches.cluster_count());
+        if let Some(calm) = &followed.calm {
+            if !memory.has_changed && calm.holds(pace.rest, caches).await {
+                return Ok(Some(pace.poll));
+            }
+            followed.calm = None;
+            followed.shards.notes.iter_mut().for_each(Notes::note_all_heard);
         }
-        let looks = Box::pin(memory.notes.pass(&self.context, cluster)).await?;
-        let mut soonest = Duration::MAX;
-        for (look, notes) in looks.into_iter().zip(&memory.notes.notes) {
-            soonest = soonest.min(next_look(&look.observed, look.outcome, &look.status, notes)?);
+        let looks = Box::pin(followed.shards.pass(&self.context, cluster)).await?;
+        let calm = Calm::of(&looks);
+        let mut waits = false;
+        for (look, notes) in looks.into_iter().zip(&followed.shards.notes) {
+            waits |= is_waiting(&look.observed, look.outcome, &look.status, notes)?;
         }
-        Ok(Some(soonest))
+        let since = followed.waiting.filter(|_| !memory.has_changed);
+        followed.waiting = waits.then(|| since.unwrap_or_else(Instant::now));
+        followed.calm = calm.filter(|_| !waits);
+        Ok(Some(followed.waiting.map_or(pace.poll, |since| pace.waiting(since.elapsed()))))
     }
 
-    fn longest_pause(&self, cluster: &KvCluster, notes: &Shards) -> Duration {
-        longest_pause(&notes.status(cluster))
+    fn longest_pause(&self, cluster: &KvCluster, notes: &Followed) -> Duration {
+        longest_pause(&notes.shards.status(cluster), Pace::of(self.context.caches.cluster_count()))
     }
 }
 
 /// Status and the label follow the members of a group that runs, however long the API server refuses something else.
-fn longest_pause(status: &KvClusterStatus) -> Duration {
+fn longest_pause(status: &KvClusterStatus, pace: Pace) -> Duration {
     match shard(status).map(|shard| shard.formation) {
-        Some(Formation::Formed) => CALM,
+        Some(Formation::Formed) => pace.poll,
         Some(Formation::Pending | Formation::Intended) | None => Duration::MAX,
     }
 }
 
-/// When to look again; an error is tried again by itself.
-fn next_look(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, notes: &Notes) -> Result<Duration, Error> {
+/// Whether something is awaited that no watch tells of; an error is tried again by itself.
+fn is_waiting(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, notes: &Notes) -> Result<bool, Error> {
     let cluster = &observed.cluster;
     if let Some(error) = outcome.trouble {
         // A person who has to act changes nothing about the members: they are followed as calmly as ever.
         return match error.kind() {
             Kind::Refused => {
-                tracing::warn!(cluster = cluster.name_any(), error = %chain(&error), "a person has to act");
-                Ok(CALM)
+                if status.conditions != observed.status.conditions {
+                    tracing::warn!(cluster = cluster.name_any(), error = %chain(&error), "a person has to act");
+                }
+                Ok(false)
             }
-            Kind::Waits => Ok(URGENT),
+            Kind::Waits => Ok(true),
             Kind::Transient | Kind::Conflict => Err(error),
         };
     }
     if cluster.spec.maintenance.paused {
         // Nothing is done, whatever is to be done.
-        return Ok(CALM);
+        return Ok(false);
     }
     let has_settings = outcome.settings.is_none();
     if let Some(error) = outcome.settings.filter(|error| error.kind() != Kind::Waits) {
@@ -119,7 +143,7 @@ fn next_look(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, no
     // A level that is about to rise is told at once: after Ready nothing is written later.
     let is_done = outcome.step.as_ref().is_some_and(Step::is_done);
     let is_settled = is_done && has_settings && is_led && !is_raising(observed);
-    Ok(if is_settled { CALM } else { URGENT })
+    Ok(!is_settled)
 }
 
 #[cfg(test)]
@@ -133,17 +157,17 @@ mod tests {
     fn a_group_that_runs_is_followed_whatever_trouble_lasts() {
         let refused = || Error::kubernetes("apply")(kube::Error::Service("no way".into()));
         let (first, later) = (retry::pause(&refused(), 0), retry::pause(&refused(), 9));
-        assert!(later > CALM);
+        assert!(later > Pace::of(1).poll);
         let status = |formation| KvClusterStatus {
             shards: vec![ShardStatus::of(0, formation)],
             ..KvClusterStatus::default()
         };
         for (waited, formation, expected) in [
             (first, Formation::Formed, first),
-            (later, Formation::Formed, CALM),
+            (later, Formation::Formed, Pace::of(1).poll),
             (later, Formation::Pending, later),
         ] {
-            assert_eq!(waited.min(longest_pause(&status(formation))), expected);
+            assert_eq!(waited.min(longest_pause(&status(formation), Pace::of(1))), expected);
         }
     }
 }

@@ -62,6 +62,7 @@ use crate::{
         context::Context,
         controller::{self, Reconciler},
         memory::Memory,
+        secret_watch,
         triggers::{Change, Queues},
     },
 };
@@ -83,8 +84,7 @@ struct Tenants {
 
 /// Reconciles all Tenants for as long as it is polled.
 pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<Change>) {
-    let (shared, namespaces) = Shared::new(context.clone());
-    let shared = Arc::new(shared);
+    let shared = Arc::new(Shared::new(context.clone()));
     if context.config.tenant_metrics {
         context.metrics.add(Box::new(metrics::TenantMetrics(Arc::downgrade(&shared))));
     }
@@ -93,7 +93,7 @@ pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: Unbou
         controller::run(&context, tenants, context.caches.tenant_scopes(), triggers),
         rounds::run(&shared, changes),
         shared.consents.run(),
-        secrets::run(&shared, namespaces),
+        secret_watch::run(&context, &*shared),
     )
     .await;
 }

@@ -58,6 +58,11 @@ impl Notes {
         narrow(current(cluster, self.written.as_ref()), self.shard)
     }
 
+    /// The primary has vouched for all members until now, so one late answer is still no news.
+    pub fn note_all_heard(&mut self) {
+        self.heard.values_mut().for_each(|(_, at)| *at = Instant::now());
+    }
+
     /// Notes who was heard, and who of the others was a moment ago, in the same pod.
     pub fn note_heard(&mut self, observed: &mut Observed) {
         let before = std::mem::take(&mut self.heard);

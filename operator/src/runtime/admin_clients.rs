@@ -6,6 +6,7 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, SocketAddr},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -21,10 +22,11 @@ use super::{
     key::{Key, key},
     lease::{epoch::Epoch, guard::LeaseGuard},
     locked::Locked,
+    secret_changes::SecretChanges,
 };
 use crate::error::Error;
 
-/// How long the operator's certificate is taken from memory before its Secret is looked at again.
+/// How long the operator's certificate is taken from memory while its Secret is not watched.
 const RECHECK: Duration = Duration::from_secs(10);
 /// The same after it could not be read or used: that many reconciliations and Tenants wait for it costs one request a second.
 const RECHECK_FAILED: Duration = Duration::from_secs(1);
@@ -35,6 +37,7 @@ pub type MemberPort = (String, SocketAddr, bool);
 pub struct AdminClients {
     client: Client,
     guard: LeaseGuard,
+    secrets: Arc<SecretChanges>,
     cached: Locked<HashMap<Key, CachedAdmin>>,
 }
 
@@ -51,8 +54,8 @@ struct CachedAdmin {
 }
 
 impl CachedAdmin {
-    fn is_fresh(&self) -> bool {
-        self.checked.elapsed() < if self.trouble.is_some() { RECHECK_FAILED } else { RECHECK }
+    fn is_fresh(&self, secrets: &SecretChanges, cluster: &Key) -> bool {
+        secrets.is_current(cluster, self.checked, RECHECK) && (self.trouble.is_none() || self.checked.elapsed() < RECHECK_FAILED)
     }
 
     fn answer(&self) -> Result<AdminClient, Error> {
@@ -62,10 +65,11 @@ impl CachedAdmin {
 }
 
 impl AdminClients {
-    pub fn new(client: Client, guard: LeaseGuard) -> Self {
+    pub fn new(client: Client, guard: LeaseGuard, secrets: Arc<SecretChanges>) -> Self {
         AdminClients {
             client,
             guard,
+            secrets,
             cached: Locked::default(),
         }
     }
@@ -94,10 +98,11 @@ impl AdminClients {
         let (key, cluster) = (key(cluster), cluster.uid());
         if let Some(cached) = self.cached.lock().get(&key)
             && cached.cluster == cluster
-            && cached.is_fresh()
+            && cached.is_fresh(&self.secrets, &key)
         {
             return cached.answer();
         }
+        let begun = Instant::now();
         let read = self.certificate(&key).await;
         let mut admins = self.cached.lock();
         let cached = admins.entry(key.clone()).or_insert_with(|| CachedAdmin {
@@ -110,7 +115,8 @@ impl AdminClients {
         if cached.cluster != cluster {
             (cached.client, cached.version, cached.cluster) = (None, None, cluster);
         }
-        cached.checked = Instant::now();
+        // A change while the Secret was read must count; a read that timed out must not be repeated at once.
+        cached.checked = if read.is_ok() { begun } else { Instant::now() };
         let made = read.and_then(|secret| {
             let known = cached.client.clone().filter(|_| cached.version == secret.resource_version());
             let fenced = |client: AdminClient| client.fenced(Epoch::new(self.guard.clone()));

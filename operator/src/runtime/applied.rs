@@ -2,7 +2,7 @@
 //!
 //! In: what [`super::apply`] found or wrote. Out: whether an object of the same version is still so. Absent: the objects.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use super::{caches::Caches, locked::Locked};
 
@@ -38,12 +38,9 @@ impl Applied {
         seen.insert(key, Seen { hash, version });
     }
 
-    /// Forgets the objects of namespaces that `keeps` does not name: those of a cluster go soon after it, and one that is still wanted is
-    /// read once more.
-    pub fn retain(&self, keeps: impl Fn(&str) -> bool) {
+    /// Forgets the objects that are gone.
+    pub fn retain_cached(&self, caches: &Caches) {
         let mut seen = self.seen.lock();
-        let namespaces: HashSet<String> = seen.keys().map(|(_, namespace, _)| namespace.clone()).collect();
-        let kept: HashSet<&String> = namespaces.iter().filter(|namespace| keeps(namespace)).collect();
-        seen.retain(|(_, namespace, _), _| kept.contains(namespace));
+        seen.retain(|(kind, namespace, name), _| caches.version(kind, &(namespace.clone(), name.clone())).is_some());
     }
 }

@@ -15,11 +15,15 @@ use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{applied::Name, context::Context};
+use super::{applied::Name, context::Context, quantity};
 use crate::error::Error;
 
 /// The hash of what was applied last: a field that is no longer wanted is still in the object, and would not be missed otherwise.
 const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
+
+/// The version that no stored object has. An apply that names it creates an object, and conflicts with one that is there. A POST would do
+/// that too, but leave the fields to another manager, from which no later apply could take one away.
+const ABSENT: &str = "1";
 
 /// A kind of objects that the operator writes.
 pub trait Object: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned {}
@@ -76,7 +80,7 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
         return Ok(None);
     }
 
-    let annotated = {
+    let mut annotated = {
         let mut annotated = desired.clone();
         annotated.annotations_mut().insert(ANNOTATION_APPLIED.to_owned(), hash.clone());
         to_value(&annotated, &what)?
@@ -86,6 +90,11 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
         .get_opt(&name)
         .await
         .map_err(Error::kubernetes(format!("read {kind} {namespace}/{name}")))?;
+    // An object that another owner makes between this read and the write is not taken over.
+    let precondition = match &live {
+        Some(live) => ("uid", live.uid()),
+        None => ("resourceVersion", Some(ABSENT.to_owned())),
+    };
     if let Some(live) = live {
         if !is_ours(live.meta(), desired.meta()) && !was_left(live.meta(), desired.meta()) {
             return Err(match last_owner(live.meta(), desired.meta()) {
@@ -97,6 +106,9 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
             context.applied.record(key, hash, live.resource_version());
             return Ok(None);
         }
+    }
+    if let Some(Value::Object(metadata)) = annotated.get_mut("metadata") {
+        metadata.entry(precondition.0).or_insert(precondition.1.into());
     }
     Ok(Some(Change { key, hash, annotated }))
 }
@@ -156,6 +168,7 @@ fn controller(object: &ObjectMeta) -> Option<&OwnerReference> {
 fn covers(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
+            Some(live) if matches!(key.as_str(), "requests" | "limits" | "sizeLimit") && covers_quantities(live, desired) => true,
             Some(live) => covers(live, desired),
             None => is_empty(desired),
         }),
@@ -163,6 +176,15 @@ fn covers(live: &Value, desired: &Value) -> bool {
             live.len() == desired.len() && live.iter().zip(desired).all(|(live, desired)| covers(live, desired))
         }
         _ => live == desired,
+    }
+}
+
+fn covers_quantities(live: &Value, desired: &Value) -> bool {
+    match desired {
+        Value::Object(desired) => desired
+            .iter()
+            .all(|(key, desired)| live.get(key).is_some_and(|live| quantity::are_equal(live, desired))),
+        _ => quantity::are_equal(live, desired),
     }
 }
 
@@ -181,6 +203,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_quantity_in_another_unit_is_no_difference() {
+        let limits = |cpu, memory| json!({ "limits": { "cpu": cpu, "memory": memory } });
+        assert!(covers(&limits("700m", "1Gi"), &limits("0.7", "1024Mi")));
+        assert!(!covers(&limits("700m", "1Gi"), &limits("0.7", "1G")));
+        assert!(!covers(&json!({ "label": "1" }), &json!({ "label": "1.0" })));
+    }
 
     #[test]
     fn what_the_api_server_filled_in_is_no_difference() {

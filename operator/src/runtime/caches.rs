@@ -10,6 +10,7 @@ mod nodes;
 pub mod scope;
 pub mod stores;
 pub mod tenants;
+mod unreadable;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -131,6 +132,10 @@ impl Caches {
 
     pub fn cluster(&self, cluster: &Key) -> Option<Arc<KvCluster>> {
         self.stores(&cluster.0)?.clusters.get(cluster)
+    }
+
+    pub fn cluster_count(&self) -> usize {
+        self.scopes.iter().map(|stores| stores.clusters.store.len()).sum()
     }
 
     pub fn clusters(&self, namespace: &str) -> Vec<Arc<KvCluster>> {

@@ -13,6 +13,7 @@ use super::{
     events::{Happened, Recorder},
     lease::guard::LeaseGuard,
     metrics::Metrics,
+    secret_changes::SecretChanges,
     triggers::Triggers,
     watchdog::Watchdog,
 };
@@ -20,6 +21,8 @@ use crate::config::Config;
 
 /// How long a pass waits for an event to be written. An event is news; the pass is what keeps the cluster.
 const EVENT: Duration = Duration::from_secs(2);
+/// How often what is kept of objects that are gone is dropped.
+const TIDY: Duration = Duration::from_secs(60);
 
 pub struct Context {
     /// Stops writing requests while the Lease is not held.
@@ -36,6 +39,8 @@ pub struct Context {
     pub applied: Applied,
     /// Whether every object is looked at.
     pub watchdog: Watchdog,
+    /// Whether what was read from Secrets still holds.
+    pub secrets: Arc<SecretChanges>,
     pub metrics: Metrics,
     recorder: Recorder,
 }
@@ -50,9 +55,11 @@ impl Context {
         metrics: Metrics,
         guard: LeaseGuard,
     ) -> Self {
+        let secrets = Arc::<SecretChanges>::default();
         Context {
             recorder: Recorder::new(client.clone(), config.pod_name.clone()),
-            admins: AdminClients::new(client.clone(), guard),
+            admins: AdminClients::new(client.clone(), guard, secrets.clone()),
+            secrets,
             applied: Applied::default(),
             client,
             config,
@@ -82,10 +89,13 @@ impl Context {
         }
     }
 
-    /// Forgets what is kept of clusters that are gone.
-    pub fn forget_gone(&self) {
-        self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
-        self.applied.retain(|namespace| !self.caches.clusters(namespace).is_empty());
+    /// Forgets what is kept of objects that are gone, for as long as it is polled.
+    pub async fn tidy(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(TIDY).await;
+            self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
+            self.applied.retain_cached(&self.caches);
+        }
     }
 }
 

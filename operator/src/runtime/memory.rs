@@ -14,8 +14,6 @@ const FEW: usize = 16;
 #[derive(Debug, Default)]
 pub struct Memory<N> {
     uid: Option<String>,
-    /// Whether this is the first look at it.
-    pub is_new: bool,
     /// Whether a watch has told of a change since the last look began. Otherwise only time has passed.
     pub has_changed: bool,
     /// Looks that failed, in a row.
@@ -40,17 +38,14 @@ impl<N: Default> Memories<N> {
     #[must_use]
     pub fn take(&self, key: &Key, uid: Option<String>) -> Memory<N> {
         let mut kept = self.kept.lock();
-        kept.remove(key).filter(|memory| memory.uid == uid).unwrap_or_else(|| Memory {
-            uid,
-            is_new: true,
-            ..Memory::default()
-        })
+        kept.remove(key)
+            .filter(|memory| memory.uid == uid)
+            .unwrap_or_else(|| Memory { uid, ..Memory::default() })
     }
 
     /// Puts it back. Of objects that `is_there` denies nothing is kept: they are looked for as soon as they may be half of all.
-    pub fn put(&self, key: Key, mut memory: Memory<N>, objects: usize, is_there: impl Fn(&Key) -> bool) {
+    pub fn put(&self, key: Key, memory: Memory<N>, objects: usize, is_there: impl Fn(&Key) -> bool) {
         let mut kept = self.kept.lock();
-        memory.is_new = false;
         kept.insert(key, memory);
         if kept.len() > FEW.max(objects.saturating_mul(2)) {
             kept.retain(|key, _| is_there(key));

@@ -8,7 +8,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::{
     Api, ResourceExt,
@@ -24,29 +23,22 @@ use crate::{
 pub struct Bindings {
     context: Arc<Context>,
     known: Locked<Known>,
-    /// Namespaces whose Secrets are to be watched.
-    watches: UnboundedSender<String>,
 }
 
 #[derive(Default)]
 struct Known {
     /// Where the right is, as far as is known.
     bound: HashSet<String>,
-    watched: HashSet<String>,
     /// Whether bindings that an operator before this one made have been looked for.
     has_found: bool,
 }
 
 impl Bindings {
-    /// None known yet; and the namespaces whose Secrets are to be watched, as they come.
-    pub fn new(context: Arc<Context>) -> (Self, UnboundedReceiver<String>) {
-        let (watches, namespaces) = mpsc::unbounded();
-        let bindings = Bindings {
+    pub fn new(context: Arc<Context>) -> Self {
+        Bindings {
             context,
             known: Locked::default(),
-            watches,
-        };
-        (bindings, namespaces)
+        }
     }
 
     /// Carries out what needs the right, which is given first and then taken to be there until a Secret is denied: then the binding has
@@ -65,18 +57,13 @@ impl Bindings {
     }
 
     async fn give(&self, namespace: &str) -> Result<(), Error> {
-        if self.is_bound(namespace) {
-            return Ok(());
-        }
         let config = &self.context.config;
-        if config.watch_namespaces.is_empty() {
+        let is_bound = self.known.lock().bound.contains(namespace);
+        if !is_bound && config.watch_namespaces.is_empty() {
             apply(&self.context, role_binding(NAMESPACE_BINDING_TENANTS, namespace, None, config)).await?;
+            self.known.lock().bound.insert(namespace.to_owned());
         }
-        let mut known = self.known.lock();
-        known.bound.insert(namespace.to_owned());
-        if known.watched.insert(namespace.to_owned()) {
-            let _ = self.watches.unbounded_send(namespace.to_owned());
-        }
+        self.context.secrets.watch(namespace);
         Ok(())
     }
 
@@ -86,17 +73,6 @@ impl Bindings {
         if let Err(error) = self.give(namespace).await {
             tracing::debug!(namespace, error = %chain(&error), "the right on Secrets could not be given again");
         }
-    }
-
-    /// Whether the operator may work with Secrets in a namespace, as far as is known.
-    pub fn is_bound(&self, namespace: &str) -> bool {
-        let known = self.known.lock();
-        known.bound.contains(namespace) && known.watched.contains(namespace)
-    }
-
-    /// The Secrets of a namespace are watched no longer.
-    pub fn forget_watch(&self, namespace: &str) {
-        self.known.lock().watched.remove(namespace);
     }
 
     /// Finds the bindings that an operator before this one made: the last Tenant of a namespace may have gone while none ran.

@@ -2,8 +2,6 @@
 
 use std::{collections::HashSet, sync::Arc};
 
-use futures::channel::mpsc::UnboundedReceiver;
-
 use super::{
     binding::Bindings,
     consent::Consents,
@@ -38,22 +36,20 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Nothing found out yet; and the namespaces whose Secrets are to be watched, as they come.
-    pub fn new(context: Arc<Context>) -> (Self, UnboundedReceiver<String>) {
-        let (bindings, namespaces) = Bindings::new(context.clone());
-        let shared = Shared {
+    /// Nothing found out yet.
+    pub fn new(context: Arc<Context>) -> Self {
+        Shared {
             turns: Turns::new(context.triggers.clone()),
             standings: Standings::default(),
             awaited: Awaited::new(context.triggers.clone()),
-            signers: Signers::new(context.client.clone()),
+            signers: Signers::new(context.clone()),
             consents: Consents::new(context.clone()),
             figures: Figures::default(),
             doubted: Locked::default(),
             loads: Loads::default(),
-            bindings,
+            bindings: Bindings::new(context.clone()),
             context,
-        };
-        (shared, namespaces)
+        }
     }
 
     /// Has a Tenant looked at, and its Secret read.

@@ -1,6 +1,6 @@
 //! The keys that sign tokens, one for each cluster.
 //!
-//! In: the Secret `<cluster>-jwt`. Out: a [`Signer`], kept for some seconds: many Tenants want the same one. Absent: the making of keys.
+//! In: the Secret `<cluster>-jwt`. Out: a [`Signer`], kept until the Secret changes: many Tenants want the same one. Absent: the making of keys.
 
 use std::{
     collections::HashMap,
@@ -9,19 +9,20 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, ResourceExt};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
 use kvfleet_identity::Signer;
 
 use crate::{
     error::Error,
     runtime::{
+        context::Context,
         key::{Key, key},
         locked::Locked,
     },
 };
 
-/// How long a signing key is taken from memory before its Secret is looked at again.
+/// How long a signing key is taken from memory while its Secret is not watched.
 const RECHECK: Duration = Duration::from_secs(10);
 /// The same while no token is signed.
 const RECHECK_IDLE: Duration = Duration::from_secs(300);
@@ -30,14 +31,14 @@ const RECHECK_IDLE: Duration = Duration::from_secs(300);
 type Known = HashMap<Key, (Option<String>, Instant, Arc<Signer>)>;
 
 pub struct Signers {
-    client: Client,
+    context: Arc<Context>,
     known: Locked<Known>,
 }
 
 impl Signers {
-    pub fn new(client: Client) -> Self {
+    pub fn new(context: Arc<Context>) -> Self {
         Signers {
-            client,
+            context,
             known: Locked::default(),
         }
     }
@@ -46,11 +47,11 @@ impl Signers {
         self.known.lock().remove(cluster);
     }
 
-    /// Tells one key from another, by what was read last. A key that has not been read for some minutes is read first.
+    /// Tells one key from another, by what was read last. A key that may have changed is read first.
     pub async fn fingerprint(&self, cluster: &KvCluster) -> Option<String> {
         let known = self.known.lock().get(&key(cluster)).cloned();
         let signer = match known {
-            Some((_, checked, signer)) if checked.elapsed() < RECHECK_IDLE => signer,
+            Some((_, checked, signer)) if self.context.secrets.is_current(&key(cluster), checked, RECHECK_IDLE) => signer,
             _ => self.of(cluster).await.ok()?,
         };
         Some(crate::hash::short(&serde_json::to_vec(&signer.published()).ok()?))
@@ -65,12 +66,13 @@ impl Signers {
         let namespace = &key.0;
         if let Some((uid, checked, signer)) = self.known.lock().get(&key)
             && *uid == cluster.uid()
-            && checked.elapsed() < RECHECK
+            && self.context.secrets.is_current(&key, *checked, RECHECK)
         {
             return Ok(signer.clone());
         }
         let name = ClusterNames::new(&key.1).jwt_secret();
-        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let api: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
+        let read = Instant::now();
         let secret = api
             .get_opt(&name)
             .await
@@ -82,7 +84,7 @@ impl Signers {
             .and_then(|data| data.get("signing-key.pem"))
             .ok_or_else(|| Error::Waits(format!("the Secret {name} has no signing-key.pem yet")))?;
         let signer = Arc::new(Signer::from_pem(&String::from_utf8_lossy(&pem.0))?);
-        self.known.lock().insert(key, (cluster.uid(), Instant::now(), signer.clone()));
+        self.known.lock().insert(key, (cluster.uid(), read, signer.clone()));
         Ok(signer)
     }
 }

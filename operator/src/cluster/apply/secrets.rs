@@ -68,6 +68,7 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
     if context.config.watch_namespaces.is_empty() {
         bind(context, validated).await?;
     }
+    context.secrets.watch(&validated.namespace);
     let keeper = Keeper {
         context,
         validated,

@@ -34,10 +34,11 @@ pub async fn follow(context: &Context, observed: &Observed) -> Result<(), Error>
         }
         let role = leads.then_some(ROLE_PRIMARY);
         // Merged, not applied: whichever manager set the label, it must come off.
-        let patch = Patch::Merge(json!({ "metadata": { "labels": { LABEL_ROLE: role } } }));
+        let patch = Patch::Merge(json!({ "metadata": { "uid": seen.uid, "labels": { LABEL_ROLE: role } } }));
         match api.patch_metadata(&member.pod, &PatchParams::apply(MANAGER), &patch).await {
             Ok(_) => {}
-            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            // The pod has gone, or another has its name: its event causes the next look.
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) || status.message.contains("metadata.uid") => {}
             Err(error) => return Err(Error::kubernetes(format!("label Pod {namespace}/{}", member.pod))(error)),
         }
     }

@@ -4,7 +4,7 @@
 //! gone, once it can be looked up. Absent: what a change means.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     fmt::Debug,
     sync::{
         Arc,
@@ -13,14 +13,13 @@ use std::{
 };
 
 use futures::{
-    FutureExt, StreamExt,
+    FutureExt, Stream, StreamExt, TryStreamExt,
     future::{self, BoxFuture},
 };
 use kube::{
     Api, Resource,
     runtime::{
-        WatchStreamExt,
-        reflector::{self, ObjectRef, Store},
+        reflector::{self, ObjectRef, Store, store::Writer},
         watcher::{self, Event},
     },
 };
@@ -72,6 +71,26 @@ pub fn keep<K>(
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
+    follow(watch::events(api, config).map_ok(Seen::Event), trim, cluster_of, watches, tell)
+}
+
+/// What a watch tells.
+pub(super) enum Seen<K: Resource<DynamicType = ()>> {
+    Event(Event<K>),
+    /// As good as gone: nothing is decided on what it was before.
+    Unreadable(ObjectRef<K>),
+}
+
+pub(super) fn follow<K>(
+    events: impl Stream<Item = watcher::Result<Seen<K>>> + Send + 'static,
+    trim: fn(&mut K),
+    cluster_of: fn(&K) -> Option<Key>,
+    watches: &mut Vec<Watch>,
+    tell: impl Fn(&K, Fate) + Send + 'static,
+) -> Kept<K>
+where
+    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
+{
     let (store, writer) = reflector::store();
     let kept = Kept {
         store,
@@ -81,12 +100,14 @@ where
     };
     let mut noted = Noted {
         kept: kept.clone(),
-        before: Vec::new(),
+        writer,
+        unlisted: HashSet::new(),
         tell,
     };
-    let watch = watch::events(api, config).modify(trim).reflect(writer).for_each(move |event| {
-        match event {
-            Ok(event) => noted.note(event),
+    let watch = events.for_each(move |seen| {
+        match seen {
+            Ok(Seen::Event(event)) => noted.note(event.modify(trim)),
+            Ok(Seen::Unreadable(object)) => noted.remove(&object),
             Err(error) => tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "a watch broke and is begun again"),
         }
         future::ready(())
@@ -95,11 +116,12 @@ where
     kept
 }
 
-/// What follows the store through a watch.
+/// What keeps a store and its index as a watch tells.
 struct Noted<K: Resource<DynamicType = ()> + Clone + 'static, F> {
     kept: Kept<K>,
-    /// What there was before the list that is coming.
-    before: Vec<Arc<K>>,
+    writer: Writer<K>,
+    /// What there was before the list that is coming, and has not been in it so far.
+    unlisted: HashSet<ObjectRef<K>>,
     tell: F,
 }
 
@@ -108,24 +130,45 @@ where
     K: Resource<DynamicType = ()> + Clone + 'static,
     F: Fn(&K, Fate),
 {
+    /// The first list is shown when it is complete. A later one is worked in as it comes: a second copy would double the memory.
     fn note(&mut self, event: Event<K>) {
+        let is_first = !self.kept.listed.load(Ordering::Relaxed);
         match event {
-            Event::Apply(object) => self.there(&object),
-            Event::Delete(object) => self.gone(&object),
-            Event::Init => self.before = self.kept.store.state(),
-            // The store has a list when it is complete: a look before that would find the objects as they were.
-            Event::InitApply(_) => {}
-            Event::InitDone => {
+            Event::Init | Event::InitApply(_) if is_first => self.writer.apply_watcher_event(&event),
+            Event::InitDone if is_first => {
+                self.writer.apply_watcher_event(&event);
+                self.kept.store.state().iter().for_each(|object| self.there(object));
                 self.kept.listed.store(true, Ordering::Relaxed);
-                for object in std::mem::take(&mut self.before) {
-                    if self.kept.get(&key(&*object)).is_none() {
-                        self.gone(&object);
-                    }
-                }
-                for object in self.kept.store.state() {
-                    self.there(&object);
-                }
             }
+            Event::Init => {
+                self.unlisted = self
+                    .kept
+                    .store
+                    .state()
+                    .iter()
+                    .map(|object| ObjectRef::from_obj(&**object))
+                    .collect()
+            }
+            Event::Apply(object) | Event::InitApply(object) => self.put(object),
+            Event::Delete(object) => self.remove(&ObjectRef::from_obj(&object)),
+            Event::InitDone => std::mem::take(&mut self.unlisted).iter().for_each(|object| self.remove(object)),
+        }
+    }
+
+    fn put(&mut self, object: K) {
+        let reference = ObjectRef::from_obj(&object);
+        self.unlisted.remove(&reference);
+        if let Some(old) = self.kept.store.get(&reference) {
+            if old.meta() == object.meta() {
+                return;
+            }
+            if old.meta().uid != object.meta().uid || (self.kept.cluster_of)(&old) != (self.kept.cluster_of)(&object) {
+                self.remove(&reference);
+            }
+        }
+        self.writer.apply_watcher_event(&Event::Apply(object));
+        if let Some(object) = self.kept.store.get(&reference) {
+            self.there(&object);
         }
     }
 
@@ -136,11 +179,13 @@ where
         (self.tell)(object, Fate::There);
     }
 
-    fn gone(&self, object: &K) {
-        self.kept.index(object, |names, name| {
+    fn remove(&mut self, object: &ObjectRef<K>) {
+        let Some(object) = self.kept.store.get(object) else { return };
+        self.writer.apply_watcher_event(&Event::Delete(K::clone(&object)));
+        self.kept.index(&object, |names, name| {
             names.remove(&name);
         });
-        (self.tell)(object, Fate::Gone);
+        (self.tell)(&object, Fate::Gone);
     }
 }
 
@@ -153,10 +198,8 @@ impl<K: Resource<DynamicType = ()> + Clone + 'static> Kept<K> {
     pub fn of_cluster(&self, cluster: &Key) -> Vec<Arc<K>> {
         let index = self.by_cluster.lock();
         let names = index.get(cluster).into_iter().flatten();
-        let objects = names.filter_map(|name| self.store.get(&ObjectRef::new(name).within(&cluster.0)));
-        // One that was given to another cluster is in the index of both.
-        objects
-            .filter(|object| (self.cluster_of)(object).as_ref() == Some(cluster))
+        names
+            .filter_map(|name| self.store.get(&ObjectRef::new(name).within(&cluster.0)))
             .collect()
     }
 
@@ -188,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_change_is_told_when_it_can_be_looked_up_and_so_is_what_a_new_list_lacks() {
-        let (store, mut writer) = reflector::store();
+        let (store, writer) = reflector::store();
         let kept = Kept {
             store,
             listed: Arc::default(),
@@ -199,11 +242,11 @@ mod tests {
         let told = RefCell::new(Vec::new());
         let mut noted = Noted {
             kept: kept.clone(),
-            before: Vec::new(),
+            writer,
+            unlisted: HashSet::new(),
             tell: |tenant: &Tenant, fate| told.borrow_mut().push((key(tenant).1, fate, kept.of_cluster(&prod).len())),
         };
         let mut happens = |event: Event<Tenant>| {
-            writer.apply_watcher_event(&event);
             noted.note(event);
             told.take()
         };
@@ -215,6 +258,9 @@ mod tests {
         assert_eq!(happens(Event::Delete(tenant("b", "prod"))), named("b", Fate::Gone, 1));
         assert_eq!(happens(Event::Apply(tenant("c", "other"))), named("c", Fate::There, 1));
         happens(Event::Delete(tenant("c", "other")));
+        for event in [Event::Init, Event::InitApply(tenant("a", "prod")), Event::InitDone] {
+            assert_eq!(happens(event), [], "a list that shows nothing new causes no look");
+        }
         // The watch broke, and meanwhile a was deleted.
         assert_eq!(happens(Event::Init), []);
         assert_eq!(happens(Event::InitDone), named("a", Fate::Gone, 0));

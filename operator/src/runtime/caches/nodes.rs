@@ -7,19 +7,20 @@ use k8s_openapi::api::core::v1::Node;
 use kube::{
     Api, Client,
     api::{ObjectMeta, PartialObjectMeta},
-    runtime::{reflector::ObjectRef, watcher},
+    runtime::reflector::ObjectRef,
 };
 
 use super::{
     kept::{Kept, Watch, keep},
     scope::Scope,
 };
+use crate::runtime::watch;
 
 pub struct Cordoned(Option<Kept<PartialObjectMeta<Node>>>);
 
 impl Cordoned {
     pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<Watch>) -> Self {
-        let config = watcher::Config::default().fields("spec.unschedulable=true");
+        let config = watch::config().fields("spec.unschedulable=true");
         Cordoned((*scope == Scope::All).then(|| keep(Api::all(client.clone()), config, trim, |_| None, watches, |_, _| {})))
     }
 

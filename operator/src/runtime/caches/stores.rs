@@ -24,6 +24,7 @@ use super::{
     nodes::Cordoned,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
+    unreadable::keep_readable,
 };
 use crate::runtime::{
     key::{Key, key, reference},
@@ -61,12 +62,12 @@ impl Stores {
             tenants: tenants(scope.api(client), Arc::clone(&tenant_index), triggers.clone(), &mut watches),
             tenant_index,
             pods: made(scope.api(client), trim, triggers, &mut watches),
-            service_accounts: metadata(scope.api(client), triggers, &mut watches),
+            service_accounts: made(scope.api(client), version_only, triggers, &mut watches),
             config_maps: metadata(scope.api(client), triggers, &mut watches),
-            services: metadata(scope.api(client), triggers, &mut watches),
+            services: made(scope.api(client), version_only, triggers, &mut watches),
             stateful_sets: metadata(scope.api(client), triggers, &mut watches),
-            disruption_budgets: metadata(scope.api(client), triggers, &mut watches),
-            network_policies: metadata(scope.api(client), triggers, &mut watches),
+            disruption_budgets: made(scope.api(client), version_only, triggers, &mut watches),
+            network_policies: made(scope.api(client), version_only, triggers, &mut watches),
             claims: made(scope.api(client), claims::trim, triggers, &mut watches),
             cordoned: Cordoned::open(client, &scope, &mut watches),
             scope,
@@ -76,7 +77,7 @@ impl Stores {
 }
 
 fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<KvCluster> {
-    keep(
+    keep_readable(
         api,
         watch::config(),
         without_managers,
@@ -92,7 +93,7 @@ fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watc
 }
 
 fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
-    keep(
+    keep_readable(
         api,
         watch::config(),
         tenants::trim,
@@ -136,9 +137,27 @@ fn made_for<K: Resource>(object: &K) -> Option<Key> {
     Some((metadata.namespace.clone()?, cluster.clone()))
 }
 
-/// Drops who has set which field: no one reads it here.
+/// Keeps only what tells that an object has changed, and whose it is.
+fn version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>) {
+    let metadata = &mut object.metadata;
+    (
+        object.types,
+        metadata.managed_fields,
+        metadata.annotations,
+        metadata.owner_references,
+    ) = (None, None, None, None);
+    if let Some(labels) = &mut metadata.labels {
+        labels.retain(|name, _| name == LABEL_INSTANCE);
+    }
+}
+
+/// Drops who has set which field, and the copy of the object that `kubectl apply` keeps: neither is read here.
 fn without_managers<K: Resource>(object: &mut K) {
-    object.meta_mut().managed_fields = None;
+    let metadata = object.meta_mut();
+    metadata.managed_fields = None;
+    if let Some(annotations) = &mut metadata.annotations {
+        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+    }
 }
 
 /// Drops what is not read here of a pod: most of it.

@@ -1,0 +1,137 @@
+//! The cheap poll of a cluster that was well at its last look: one question to each primary, over a connection that stays open.
+//!
+//! In: that look. Out: whether each primary still says the same of itself and of its followers. Anything else, silence too, calls for a
+//! full look. Absent: writes, and any finding: status follows full looks only.
+
+use std::{
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+
+use futures::future::join_all;
+use kvfleet_api::admin::{MemberReport, MemberStanding};
+use kvfleet_client::admin::AdminClient;
+use kvfleet_crds::conditions::{ConditionType, holds};
+
+use super::{
+    observe::members::{ask, primary},
+    plan::Step,
+    shards::Look,
+};
+use crate::runtime::caches::Caches;
+
+/// A follower that the primary has not heard for this long may be gone, milliseconds.
+const SILENT_MS: u64 = 3_000;
+
+pub struct Calm {
+    since: Instant,
+    primaries: Vec<Primary>,
+    /// Where the members run. A cordon triggers no look.
+    nodes: Vec<String>,
+}
+
+struct Primary {
+    admin: AdminClient,
+    address: SocketAddr,
+    report: MemberReport,
+}
+
+impl Calm {
+    /// None unless every shard is ready, with nothing wrong or under way, and every member has answered.
+    pub fn of(looks: &[Look]) -> Option<Self> {
+        let mut primaries = Vec::with_capacity(looks.len());
+        for Look { observed, status, outcome } in looks {
+            let is = |type_| holds(&status.conditions, type_, observed.cluster.metadata.generation);
+            let are_ready = observed
+                .members
+                .iter()
+                .all(|member| member.report.as_ref().is_some_and(|report| report.ready));
+            let is_converged = outcome.step == Some(Step::Converged) && outcome.trouble.is_none();
+            if !is_converged || !are_ready || !is(ConditionType::READY) || is(ConditionType::DEGRADED) || is(ConditionType::PROGRESSING) {
+                return None;
+            }
+            let (leader, _) = primary(observed)?;
+            primaries.push(Primary {
+                admin: observed.admin.clone()?,
+                address: leader.seen.as_ref()?.address?,
+                report: leader.report.clone()?,
+            });
+        }
+        let members = looks.iter().flat_map(|look| &look.observed.members);
+        let nodes = members.filter_map(|member| member.seen.as_ref()?.node.clone()).collect();
+        Some(Calm {
+            nodes,
+            since: Instant::now(),
+            primaries,
+        })
+    }
+
+    /// Whether a full look can wait, which it does for `rest` at most.
+    pub async fn holds(&self, rest: Duration, caches: &Caches) -> bool {
+        self.since.elapsed() < rest
+            && !self.nodes.iter().any(|node| caches.is_cordoned(node))
+            && !join_all(self.primaries.iter().map(Primary::says_the_same)).await.contains(&false)
+    }
+}
+
+impl Primary {
+    async fn says_the_same(&self) -> bool {
+        let answer = ask(Ok(&self.admin), &self.report.name, Some(self.address)).await;
+        answer.is_ok_and(|now| is_same(&self.report, now))
+    }
+}
+
+/// Names what may move with traffic, so that a field which is added to the report counts as news.
+fn is_same(before: &MemberReport, now: MemberReport) -> bool {
+    let place = |member: &MemberStanding| (member.id, member.voter, member.caught_up);
+    let are_heard = now
+        .members
+        .iter()
+        .all(|member| member.heard_ms.is_none_or(|heard| heard < SILENT_MS));
+    let are_the_same = now.members.iter().map(place).eq(before.members.iter().map(place));
+    let disks = before.disk.zip(now.disk);
+    let has_same_room = disks.is_none_or(|(before, now)| before.room.abs_diff(now.room) <= before.size / 100);
+    let at_rest = MemberReport {
+        last_log_index: before.last_log_index,
+        applied_index: before.applied_index,
+        applied_revision: before.applied_revision,
+        storage_used: before.storage_used,
+        disk: before.disk,
+        members: before.members.clone(),
+        ..now
+    };
+    are_heard && are_the_same && has_same_room && at_rest == *before
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn traffic_is_no_news_and_everything_else_is() {
+        let report = json!({
+            "clusterId": "c", "shard": 0, "id": "1", "name": "p0", "version": "1", "format": 1, "state": "Member", "role": "Primary",
+            "ready": true, "term": 2, "appliedRevision": 5, "supportedLevels": { "lowest": 1, "highest": 4 }, "levelHeldBy": [],
+            "storageUsed": 9, "tenants": 1, "disk": { "size": 1_000, "room": 900 },
+            "members": [{ "id": "2", "name": "p1", "peer": "p1:1", "voter": true, "role": "Follower", "caughtUp": true, "heardMs": 10 }],
+        });
+        let before = serde_json::from_value(report.clone()).unwrap();
+        for (field, value, same) in [
+            ("/appliedRevision", json!(900), true),
+            ("/members/0/heardMs", json!(200), true),
+            ("/disk/room", json!(895), true),
+            ("/disk/room", json!(880), false),
+            ("/members/0/heardMs", json!(5_000), false),
+            ("/members/0/id", json!("3"), false),
+            ("/role", json!("Follower"), false),
+            ("/term", json!(3), false),
+            ("/tenants", json!(2), false),
+        ] {
+            let mut now = report.clone();
+            *now.pointer_mut(field).unwrap() = value;
+            assert_eq!(is_same(&before, serde_json::from_value(now).unwrap()), same, "{field}");
+        }
+    }
+}

@@ -67,7 +67,7 @@ integration: ## the operator against a real Kubernetes API server, started for t
 	@PATH=$(KIND_CACHE)/tools:$$PATH dev/cluster/api-server run cargo test --locked --quiet -p kvfleet-operator --test '*'
 e2e: ## black-box tests on the kind cluster, with freshly built images
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_restart --test uninstall -- --test-threads=4
+	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_handover --test operator_restart --test uninstall -- --test-threads=4
 
 .PHONY: test-clients
 test-clients: ## what uses kvfleet from outside: both clients, REST, every example of docs/api.md, random requests (2 min)

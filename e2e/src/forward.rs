@@ -12,7 +12,7 @@ use crate::{kubectl, namespace::Namespace};
 /// `kubectl port-forward`, for as long as this value lives.
 #[derive(Debug)]
 pub struct Forward {
-    /// Where the Service's port 8080 is, `127.0.0.1:port`.
+    /// Where the port is, `127.0.0.1:port`.
     pub address: String,
     child: Child,
     /// Kept open: kubectl writes a line for each connection and ends when it cannot.
@@ -25,15 +25,17 @@ impl Forward {
     /// # Errors
     /// When kubectl does not say where.
     pub fn to(namespace: &Namespace, service: &str) -> Result<Self> {
-        let mut child = kubectl::command(&[
-            "--namespace",
-            &namespace.name,
-            "port-forward",
-            &format!("service/{service}"),
-            ":8080",
-        ])?
-        .stdout(Stdio::piped())
-        .spawn()?;
+        Self::port(namespace, &format!("service/{service}"), 8080)
+    }
+
+    /// Forwards to a port of `pod/name` or `service/name`.
+    ///
+    /// # Errors
+    /// When kubectl does not say where.
+    pub fn port(namespace: &Namespace, object: &str, port: u16) -> Result<Self> {
+        let mut child = kubectl::command(&["--namespace", &namespace.name, "port-forward", object, &format!(":{port}")])?
+            .stdout(Stdio::piped())
+            .spawn()?;
         let mut output = BufReader::new(child.stdout.take().context("no output")?);
         let mut line = String::new();
         output.read_line(&mut line)?;

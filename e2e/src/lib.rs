@@ -9,5 +9,7 @@ pub mod kubectl;
 pub mod load;
 pub mod manifest;
 pub mod namespace;
+pub mod operator;
 pub mod probe;
+pub mod process;
 pub mod wait;

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    process::Command,
     sync::atomic::{AtomicU32, Ordering},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -11,7 +10,7 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{kubectl, wait};
+use crate::{kubectl, process, wait};
 
 /// Long enough for pods to be scheduled, started and formed on a busy two-core machine; the tests that promise a time check it themselves.
 pub const PATIENCE: Duration = Duration::from_secs(120);
@@ -209,32 +208,12 @@ impl Namespace {
         self.field(&format!("pod/{pod}"), field)
     }
 
-    /// SIGKILL for the process of a pod. Its image holds no shell, so the node does it: there the process is found by its control group.
+    /// SIGKILL for the process of a pod.
     ///
     /// # Errors
     /// When there is not exactly one such process, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
     pub fn kill(&self, pod: &str) -> Result<()> {
-        let node = self.pod_field(pod, ".spec.nodeName")?;
-        let uid = self.pod_field(pod, ".metadata.uid")?;
-        let script = format!(
-            "for p in /proc/[0-9]*; do \
-               if [ \"$(cat $p/comm 2> /dev/null)\" = kvnode ] && grep -q '{uid}\\|{}' $p/cgroup 2> /dev/null; then kill -9 ${{p#/proc/}} && echo killed; fi; \
-             done",
-            uid.replace('-', "_")
-        );
-        let engine = std::env::var("KVFLEET_E2E_ENGINE")
-            .context("KVFLEET_E2E_ENGINE is not set: docker or podman, whichever runs the kind nodes")?;
-        let output = Command::new(&engine)
-            .args(["exec", &node, "sh", "-c", &script])
-            .output()
-            .with_context(|| engine.clone())?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        anyhow::ensure!(
-            text.trim() == "killed",
-            "{engine} exec {node}: `{text}` {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(())
+        process::signal(&self.name, pod, "kvnode", "KILL")
     }
 
     fn arguments<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
@@ -254,7 +233,14 @@ impl Namespace {
             &["get", "events", "--sort-by=.lastTimestamp"],
             &["logs", members, "--tail=60", "--prefix", "--all-containers"],
             // The last namespace that is named counts.
-            &["--namespace", "kvfleet-system", "logs", "deployment/kvfleet", "--tail=80"],
+            &[
+                "--namespace",
+                "kvfleet-system",
+                "logs",
+                "deployment/kvfleet",
+                "--all-pods",
+                "--tail=80",
+            ],
         ] {
             match self.kubectl(arguments) {
                 Ok(text) => eprintln!("----- kubectl {}\n{text}", arguments.join(" ")),

@@ -13,7 +13,7 @@ struct OperatorReturns;
 
 impl Drop for OperatorReturns {
     fn drop(&mut self) {
-        let scaled = kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=1"]);
+        let scaled = kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=2"]);
         let ready = kubectl::run(&["--namespace", "kvfleet-system", "rollout", "status", OPERATOR, "--timeout=60s"]);
         if let Err(error) = scaled.and(ready) {
             eprintln!("the operator is not back: {error:#}");

@@ -1,4 +1,4 @@
-//! The operator's pod goes, and comes back to several clusters: each is looked at again. Alone in its file, because it takes the operator
+//! The operator's pods go, and come back to several clusters: each is looked at again. Alone in its file, because it takes the operator
 //! from every namespace for a moment.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 

@@ -1,11 +1,12 @@
 //! The operator is silent when nothing changes.
 
-use std::{process::Command, time::Duration};
+use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use kvfleet_e2e::{
     manifest,
     namespace::{Namespace, PATIENCE},
+    operator::writes,
     wait,
 };
 use serde_json::Value;
@@ -29,13 +30,13 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     })?;
     // On a busy machine a cluster may elect, or a probe fail, while no one touches it. Then something has changed, and is written at once or a
     // little later: that minute and the next are no quiet ones, and do not count.
-    let (mut quiet, mut state, mut before, mut changed) = (Duration::ZERO, state(&namespace)?, writes(&namespace.name)?, false);
+    let (mut quiet, mut state, mut before, mut changed) = (Duration::ZERO, state(&namespace)?, writes(&namespace.name, None)?, false);
     // The writes of the formation are there: the log is the right one, and it would show a write.
     assert!(!before.is_empty(), "the audit log shows none of the writes that made the cluster");
     for _ in 0..15 {
         // The passing of time is the subject here.
         std::thread::sleep(MINUTE);
-        let (now, after) = (self::state(&namespace)?, writes(&namespace.name)?);
+        let (now, after) = (self::state(&namespace)?, writes(&namespace.name, None)?);
         let late = after.get(before.len()..).unwrap_or_default();
         let changes = now != state;
         assert!(late.is_empty() || changes || changed, "written while nothing changed: {late:#?}");
@@ -61,22 +62,4 @@ fn state(namespace: &Namespace) -> Result<(String, Vec<Value>)> {
     let ready = conditions.flatten().filter(|condition| condition["type"] == "Ready");
     let since = ready.map(|condition| condition["lastTransitionTime"].clone()).collect();
     Ok((namespace.field("kvcluster/idle", ".status.shards[0].term")?, since))
-}
-
-fn writes(namespace: &str) -> Result<Vec<String>> {
-    let program = std::env::var("KVFLEET_E2E_AUDIT")
-        .context("KVFLEET_E2E_AUDIT is not set: it names the command that prints the API server's audit log")?;
-    let output = Command::new(&program).output().with_context(|| program.clone())?;
-    anyhow::ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
-    let mut found = Vec::new();
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
-        let Ok(event) = serde_json::from_str::<Value>(line) else { continue };
-        let text = |path: &str| event.pointer(path).and_then(Value::as_str).unwrap_or_default();
-        let write = matches!(text("/verb"), "create" | "update" | "patch" | "delete" | "deletecollection");
-        let operator = text("/user/username").starts_with("system:serviceaccount:kvfleet-system:");
-        if write && operator && text("/objectRef/namespace") == namespace && text("/stage") == "ResponseComplete" {
-            found.push(["/verb", "/objectRef/resource", "/objectRef/name"].map(text).join(" "));
-        }
-    }
-    Ok(found)
 }

@@ -1,0 +1,135 @@
+//! Two operators: the active one is frozen, killed and deleted. Alone in its file, because it takes the operator from every namespace.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use anyhow::Result;
+use kvfleet_client::admin::{AdminClient, AdminTls, Error, Fence};
+use kvfleet_e2e::{
+    forward::Forward,
+    manifest,
+    namespace::{Namespace, PATIENCE},
+    operator, wait,
+};
+
+const HANDOVER: Duration = Duration::from_secs(15);
+
+/// Thaws the pod, also when the test fails.
+struct Frozen<'a>(&'a str);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = operator::signal(self.0, "CONT") {
+            eprintln!("{} is still frozen: {error:#}", self.0);
+        }
+    }
+}
+
+/// An operator that has not noticed the end of its term.
+#[derive(Debug)]
+struct Deposed {
+    epoch: u64,
+    told: Arc<AtomicU64>,
+}
+
+impl Fence for Deposed {
+    fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    fn time_to_write(&self) -> Option<Duration> {
+        Some(PATIENCE)
+    }
+
+    fn observe(&self, epoch: u64) {
+        self.told.store(epoch, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()> {
+    let namespace = Namespace::new("handover")?;
+    namespace.apply(&manifest::store("kv", 3, ""))?;
+    namespace.ready("kvcluster/kv")?;
+    namespace.ready("tenant/acme")?;
+    let first = operator::active()?;
+    let (_, first_epoch) = write_with_epoch(&namespace, "kv-s0-0", 0)?;
+    let stood_by = || Ok::<_, anyhow::Error>(operator::kubectl(&["logs", &first])?.matches("standing by").count());
+    let stood_by_before = stood_by()?;
+
+    operator::signal(&first, "STOP")?;
+    let frozen = Frozen(&first);
+    let took = succession(&first)?;
+    println!("handover from a frozen operator: {took:?}");
+    assert!(took <= HANDOVER);
+    let written = operator::writes(&namespace.name, Some(&first))?;
+    assert!(!written.is_empty(), "the audit log does not tell the replicas apart");
+    // Work for the frozen one, which finds these events in its watches when it wakes.
+    namespace.kubectl(&["delete", "service", "kv-primary"])?;
+    edit(&namespace, 1_001)?;
+    for pod in ["kv-s0-0", "kv-s0-1", "kv-s0-2"] {
+        assert!(write_with_epoch(&namespace, pod, first_epoch)?.0, "{pod} obeys the frozen operator");
+    }
+    drop(frozen);
+    // A process that had been restarted would have begun another log.
+    wait::until_true("the thawed operator stands by", PATIENCE, || Ok(stood_by()? > stood_by_before))?;
+    assert!(operator::kubectl(&["logs", &first])?.contains("no longer active"));
+    assert_eq!(operator::writes(&namespace.name, Some(&first))?, written);
+
+    // What an operator leaves behind whose clock was an hour ahead.
+    for pod in ["kv-s0-0", "kv-s0-1", "kv-s0-2"] {
+        assert!(!write_with_epoch(&namespace, pod, first_epoch + 3_600_000)?.0);
+    }
+    println!("an edit past members with a later epoch: {:?}", edit(&namespace, 1_002)?);
+
+    // Whichever is sooner goes on: the restarted container, or the standby.
+    operator::signal(&operator::active()?, "KILL")?;
+    let took = edit(&namespace, 1_003)?;
+    println!("an edit after the operator was killed: {took:?}");
+    assert!(took <= HANDOVER * 2);
+
+    let last = operator::active()?;
+    operator::kubectl(&["delete", "pod", &last, "--wait=false"])?;
+    let took = succession(&last)?;
+    println!("handover from a deleted operator: {took:?}");
+    assert!(took <= HANDOVER / 2);
+    edit(&namespace, 1_004).map(drop)
+}
+
+fn succession(before: &str) -> Result<Duration> {
+    wait::until_true("another replica holds the lease", PATIENCE, || Ok(operator::active()? != before))
+}
+
+/// How long an edit takes to be in force on every member.
+fn edit(namespace: &Namespace, keys: u32) -> Result<Duration> {
+    namespace.patch("tenant/acme", &format!(r#"{{"spec":{{"quota":{{"keys":{keys}}}}}}}"#))?;
+    namespace.ready("tenant/acme")
+}
+
+/// Whether the member fences a write off, and its epoch. The write is harmless: a healthy member refuses to be released.
+fn write_with_epoch(namespace: &Namespace, pod: &str, epoch: u64) -> Result<(bool, u64)> {
+    let secret = namespace.secret("kv-operator-tls")?;
+    let [ca_pem, cert_pem, key_pem] = ["ca.crt", "tls.crt", "tls.key"].map(|key| secret[key].clone().into_bytes());
+    let told = Arc::new(AtomicU64::new(0));
+    let client = AdminClient::new(
+        &AdminTls { ca_pem, cert_pem, key_pem },
+        &namespace.field("kvcluster/kv", ".status.clusterId")?,
+    )?;
+    let client = client.fenced(Deposed { epoch, told: told.clone() });
+    let forward = Forward::port(namespace, &format!("pod/{pod}"), 9443)?;
+    let (address, runtime) = (forward.address.parse()?, tokio::runtime::Runtime::new()?);
+    let (is_fenced, _) = wait::until("the member answers", PATIENCE, || {
+        match runtime.block_on(client.release(address)).unwrap_err() {
+            Error::Fenced => Ok(Some(true)),
+            Error::Refused(_) => Ok(Some(false)),
+            other => Err(other.into()),
+        }
+    })?;
+    Ok((is_fenced, told.load(Ordering::Relaxed)))
+}

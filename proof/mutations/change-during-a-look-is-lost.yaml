@@ -1,0 +1,7 @@
+proves: an object that changes while it is looked at is looked at again
+file: operator/src/runtime/controller/queue.rs
+find: |2-
+  before.max(Some(cause))
+replace: |2-
+  before
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::controller::queue::tests::a_change"]

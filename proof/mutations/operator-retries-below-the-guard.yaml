@@ -1,0 +1,7 @@
+proves: a write is not repeated where the Lease is not asked
+file: operator/src/runtime/api_client.rs
+find: |2-
+  config.default_retry = false;
+replace: |2-
+  config.default_retry = true;
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::api_client::tests::a_write_is_sent_once"]

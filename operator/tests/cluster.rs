@@ -21,6 +21,8 @@ use serde_json::json;
 
 #[path = "support/place.rs"]
 mod place;
+#[path = "cluster/runtime.rs"]
+mod runtime;
 #[path = "cluster/volumes.rs"]
 mod volumes;
 

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{error::Error, runtime::context::Context};
 
-/// How often the Secrets are looked at: their watch would need rights that are given one namespace at a time.
+/// How often the Secrets are looked at while their watch does not work.
 const SECRETS: Duration = Duration::from_secs(30);
 
 /// Carries it out. What is to stay is let go of first, whatever is wrong with the spec.
@@ -102,13 +102,14 @@ async fn ensure_secrets(
     }
     let volumes = secrets::volumes(validated, observed);
     let is_spoilt = context.admins.trouble(&observed.key()).is_some();
-    let is_known = |(at, known): &(Instant, Vec<String>)| at.elapsed() < SECRETS && *known == volumes;
+    let is_known = |(at, known): &(Instant, Vec<String>)| context.secrets.is_current(&observed.key(), *at, SECRETS) && *known == volumes;
     if observed.admin.is_some() && !is_spoilt && notes.trust.is_calm(observed) && notes.secrets.as_ref().is_some_and(is_known) {
         return Ok(());
     }
     notes.secrets = None;
+    let begun = Instant::now();
     secrets::ensure(context, validated, observed, origin, &mut notes.trust).await?;
-    notes.secrets = Some((Instant::now(), volumes));
+    notes.secrets = Some((begun, volumes));
     Ok(())
 }
 

@@ -46,7 +46,9 @@ impl Calm {
                 .members
                 .iter()
                 .all(|member| member.report.as_ref().is_some_and(|report| report.ready));
-            let is_converged = outcome.step == Some(Step::Converged) && outcome.trouble.is_none();
+            let is_converged = outcome.step == Some(Step::Converged)
+                && outcome.trouble.is_none()
+                && status.trust.as_ref().is_none_or(|trust| trust.rotation.is_none());
             if !is_converged || !are_ready || !is(ConditionType::READY) || is(ConditionType::DEGRADED) || is(ConditionType::PROGRESSING) {
                 return None;
             }

@@ -16,7 +16,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{applied::Name, context::Context, quantity};
-use crate::error::Error;
+use crate::error::{Error, Kind};
 
 /// The hash of what was applied last: a field that is no longer wanted is still in the object, and would not be missed otherwise.
 const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
@@ -35,7 +35,15 @@ impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Deb
 /// # Errors
 /// [`Error::NotOwned`]; [`Error::Kubernetes`].
 pub async fn apply<K: Object>(context: &Context, desired: K) -> Result<(), Error> {
-    let Some(Change { key, hash, annotated }) = look(context, &desired).await? else {
+    match attempt(context, &desired).await {
+        // The looks at several objects may make the RoleBinding of their namespace at once: the others find it as they want it.
+        Err(error) if error.kind() == Kind::Conflict && look(context, &desired).await?.is_none() => Ok(()),
+        result => result,
+    }
+}
+
+async fn attempt<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
+    let Some(Change { key, hash, annotated }) = look(context, desired).await? else {
         return Ok(());
     };
     let (kind, namespace, name) = &key;

@@ -149,7 +149,7 @@ impl Place {
     where
         K: Object + Send + Sync + 'static,
     {
-        let reached = await_condition(self.api::<K>(), name, holds);
+        let reached = Box::pin(await_condition(self.api::<K>(), name, holds));
         match tokio::time::timeout(self.patience, reached).await {
             Ok(found) => Ok(found?),
             Err(_) => {

@@ -63,11 +63,23 @@ fuzz: ## bytes that no parser stands are looked for, SECONDS=5 for each parser; 
 	@fuzz/run $(or $(SECONDS),5) $(PARSERS)
 integration: ## the operator against a real Kubernetes API server, started for the run
 	cargo test --locked --quiet -p kvfleet-operator --test '*' --no-run
-	@dev/cluster/build helm
+	@dev/cluster/build helm kube-controller-manager
 	@PATH=$(KIND_CACHE)/tools:$$PATH dev/cluster/api-server run cargo test --locked --quiet -p kvfleet-operator --test '*'
 e2e: ## black-box tests on the kind cluster, with freshly built images
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
 	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_handover --test operator_restart --test uninstall -- --test-threads=4
+
+# The operator's program among played pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the choices of a run.
+FLEET := PATH=$(KIND_CACHE)/tools:$$PATH KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
+	cargo test --locked -p kvfleet-operator --test fleet -- --nocapture --test-threads=1
+.PHONY: fleet-programs test-operator test-scale
+fleet-programs:
+	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
+	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || cargo build --locked --quiet --release -p kvfleet-operator
+test-operator: fleet-programs ## the operator killed at every write, RUNS=200 under a perturbed API server, OUTAGE=600 seconds without one, EDITS=300; ONLY=crashes: one part
+	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
+test-scale: fleet-programs ## the operator's memory, processor time, writes and latency with CLUSTERS=500 TENANTS=10000 FOREIGN=5000, over REST=60 seconds
+	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
 .PHONY: test-clients
 test-clients: ## what uses kvfleet from outside: both clients, REST, every example of docs/api.md, random requests (2 min)

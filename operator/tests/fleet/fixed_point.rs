@@ -1,0 +1,111 @@
+//! All that is in a namespace and on its members, without what differs from run to run: ids, times, keys, addresses, who leads.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{
+    objects::{CLUSTER, Json, KINDS, POD, TENANT},
+    world::site::Site,
+};
+
+/// Of these only their presence counts.
+const VARYING: [&str; 4] = ["clusterIP", "clusterIPs", "controller-revision-hash", "trustRotatedAt"];
+
+/// One line for each value.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct FixedPoint(BTreeSet<String>);
+
+impl FixedPoint {
+    pub fn of(site: &Site, namespace: &str) -> Self {
+        let mut lines = Vec::new();
+        for kind in KINDS {
+            lines.push(format!("{}: {}", kind.name, site.all(kind).count()));
+            for object in site.all(kind) {
+                let (path, metadata) = (format!("{} {}", kind.name, object.name()), &object["metadata"]);
+                let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
+                labels.remove("kvfleet.dev/role");
+                let owners: BTreeSet<_> = metadata.items("/ownerReferences").map(|owner| owner.text("/name")).collect();
+                let kept = json!({
+                    "labels": labels, "owners": owners, "finalizers": metadata["finalizers"], "deleted": object.is_deleted(),
+                    "spec": object.at(if kind == POD { "/spec/containers" } else { "/spec" }), "subjects": object["subjects"],
+                });
+                flatten(&path, &kept, &mut lines);
+                for field in ["/metadata/annotations", "/data"] {
+                    let entries = object.at(field).as_object().into_iter().flatten();
+                    // Only pods that were slow to mount a Secret get this one.
+                    let entries = entries.filter(|(key, _)| *key != "kvfleet.dev/tls-refresh");
+                    lines.extend(entries.map(|(key, _)| format!("{path}{field}/{key}")));
+                }
+                for condition in object.items("/status/conditions").filter(|_| [CLUSTER, TENANT].contains(&kind)) {
+                    lines.push(format!(
+                        "{path} {}={} {}",
+                        condition["type"], condition["status"], condition["reason"]
+                    ));
+                }
+            }
+        }
+        for (shard, group) in &site.groups {
+            lines.extend(
+                group
+                    .members
+                    .values()
+                    .map(|member| format!("shard {shard}: {} votes: {}", member.peer, member.voter)),
+            );
+            let mut settings = group.settings["settings"].clone();
+            settings["generation"].take();
+            flatten(&format!("shard {shard}"), &settings, &mut lines);
+            for (name, stored) in &group.tenants {
+                flatten(
+                    &format!("tenant {name} {}", stored["state"]),
+                    &stored["config"]["limits"],
+                    &mut lines,
+                );
+            }
+        }
+        FixedPoint(
+            lines
+                .iter()
+                .map(|line| without_hashes(&line.replace(namespace, "NAMESPACE")))
+                .collect(),
+        )
+    }
+
+    pub fn is(&self, wanted: &Self) -> Result<()> {
+        let (missing, surplus): (Vec<_>, Vec<_>) = (
+            wanted.0.difference(&self.0).take(8).collect(),
+            self.0.difference(&wanted.0).take(8).collect(),
+        );
+        ensure!(self == wanted, "another fixed point: it lacks {missing:#?} and has {surplus:#?}");
+        Ok(())
+    }
+}
+
+fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
+    match value {
+        Value::Object(fields) => {
+            for (key, field) in fields {
+                let field = if VARYING.contains(&key.as_str()) {
+                    &Value::Bool(true)
+                } else {
+                    field
+                };
+                flatten(&format!("{path}/{key}"), field, lines);
+            }
+        }
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .for_each(|(index, item)| flatten(&format!("{path}/{index}"), item, lines)),
+        Value::Null => {}
+        _ => lines.push(format!("{path} = {value}")),
+    }
+}
+
+/// Hashes and uids are runs of at least 16 hexadecimal digits and hyphens.
+fn without_hashes(line: &str) -> String {
+    let runs = line.split(|letter: char| !letter.is_ascii_hexdigit() && letter != '-');
+    runs.filter(|run| run.len() >= 16)
+        .fold(line.to_owned(), |line, run| line.replace(run, "#"))
+}

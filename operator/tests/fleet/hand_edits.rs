@@ -1,0 +1,124 @@
+//! What the operator has made is deleted or changed by hand, and comes back as it was.
+
+use anyhow::{Context, Result, ensure};
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use crate::{
+    expected::converged,
+    fleet::{Fleet, Route},
+    objects::{ACCOUNT, BUDGET, CLAIM, CONFIG_MAP, Json, Kind, POD, POLICY, SECRET, SERVICE, SET},
+    run::Run,
+    world::site::Site,
+};
+
+/// "spoilt", in Base64.
+const SPOILT: &str = "c3BvaWx0";
+const DELETED: Value = Value::Null;
+
+/// The first object of the kind whose name begins so, and a merge patch.
+type Edit = (Kind, &'static str, Value);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pods {
+    Stay,
+    /// Kubernetes acts on the edit before the operator can.
+    MayGo,
+}
+
+async fn suffer(fleet: &Fleet, number: u64, pods: Pods, edits: Vec<Edit>) -> Result<()> {
+    let run = Run::serving(fleet, number).await?;
+    let point = run.fixed_point(converged).await?;
+    let starts = run.site.borrow().starts;
+    for (kind, prefix, change) in edits {
+        let name = run
+            .site
+            .borrow()
+            .all(kind)
+            .map(Json::name)
+            .find(|name| name.starts_with(prefix))
+            .context(prefix)?
+            .to_owned();
+        let steps = async {
+            if pods == Pods::MayGo {
+                run.give_up(POD);
+            }
+            match change.is_null() {
+                true => run.delete(kind, &name).await?,
+                false => run.edit(kind, &name, &change).await?,
+            }
+            let is_sound = |site: &Site| site.all(SECRET).all(|secret| !secret["data"].to_string().contains(SPOILT));
+            run.until_so("no Secret is spoilt", &is_sound).await?;
+            if pods == Pods::MayGo {
+                run.fixed_point(converged).await?;
+            }
+            run.until_at(converged, &point).await?;
+            ensure!(pods == Pods::MayGo || run.site.borrow().starts == starts, "a member was restarted");
+            Ok(())
+        };
+        steps.await.with_context(|| format!("{} {name}: {change}", kind.name))?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn what_is_deleted_or_changed_by_hand_is_put_back() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let deleted = [SERVICE, CONFIG_MAP, ACCOUNT, BUDGET, POLICY].map(|kind| (kind, "prod", DELETED));
+    let changed = vec![
+        (
+            SERVICE,
+            "prod-primary",
+            json!({ "spec": { "selector": { "kvfleet.dev/role": "other" } } }),
+        ),
+        (
+            SERVICE,
+            "prod-peers",
+            json!({ "metadata": { "labels": null, "annotations": null } }),
+        ),
+        (BUDGET, "prod", json!({ "spec": { "maxUnavailable": 3 } })),
+        (POLICY, "prod", json!({ "spec": { "ingress": [{}] } })),
+        (
+            CLAIM,
+            "data",
+            json!({ "metadata": { "annotations": { "kvfleet.dev/formed": null } } }),
+        ),
+        (
+            POD,
+            "prod-s0-0",
+            json!({ "metadata": { "labels": { "kvfleet.dev/role": "primary" } } }),
+        ),
+        (
+            POD,
+            "prod-s0-1",
+            json!({ "metadata": { "labels": { "kvfleet.dev/role": "primary" } } }),
+        ),
+        (
+            SET,
+            "prod",
+            json!({ "metadata": { "annotations": { "kvfleet.dev/members": "1" } } }),
+        ),
+        (SET, "prod", json!({ "metadata": { "annotations": null } })),
+    ];
+    let secrets = vec![
+        (SECRET, "acme", DELETED),
+        (SECRET, "acme", json!({ "data": { "token": SPOILT } })),
+        (SECRET, "prod-operator-tls", DELETED),
+        (SECRET, "prod-peer-tls", json!({ "data": { "tls.key": SPOILT } })),
+    ];
+    let scaled = [0, 2, 5].map(|replicas| (SET, "prod", json!({ "spec": { "replicas": replicas } })));
+    let outcomes = join_all([
+        suffer(&fleet, 0, Pods::Stay, [deleted.to_vec(), changed].concat()),
+        suffer(&fleet, 1, Pods::Stay, secrets),
+        suffer(&fleet, 2, Pods::MayGo, scaled.to_vec()),
+        suffer(&fleet, 3, Pods::MayGo, vec![(POD, "prod", DELETED), (SET, "prod", DELETED)]),
+    ]);
+    let failures: Vec<_> = outcomes
+        .await
+        .into_iter()
+        .filter_map(Result::err)
+        .map(|error| format!("{error:#}"))
+        .collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
+    Ok(())
+}

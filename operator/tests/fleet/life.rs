@@ -1,0 +1,228 @@
+//! A cluster's life as a list of workflows, and where an operator that is not disturbed comes to rest after each.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use crate::{
+    expected::converged,
+    fixed_point::FixedPoint,
+    fleet::{Fleet, Route},
+    objects::{CLAIM, CLUSTER, Json, KINDS, POD, SECRET, TENANT},
+    run::Run,
+    world::{
+        certificates::certificate,
+        site::{PROD, Site},
+    },
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Workflow {
+    Formation,
+    TenantsCome,
+    Settings,
+    ScaleOut,
+    ScaleIn,
+    Rollout,
+    Replacement,
+    Growth,
+    Rotation,
+    Hibernation,
+    Waking,
+    Rebuild,
+    Shards,
+    TenantsGo,
+    Deletion,
+}
+
+pub const LIFE: &[Workflow] = &[
+    Workflow::Formation,
+    Workflow::TenantsCome,
+    Workflow::Settings,
+    Workflow::ScaleOut,
+    Workflow::ScaleIn,
+    Workflow::Rollout,
+    Workflow::Replacement,
+    Workflow::Growth,
+    Workflow::Rotation,
+    Workflow::Hibernation,
+    Workflow::Waking,
+    Workflow::Rebuild,
+    Workflow::Shards,
+    Workflow::TenantsGo,
+    Workflow::Deletion,
+];
+
+impl Workflow {
+    /// Goes through it, to the fixed point of the undisturbed run.
+    pub async fn go_through(self, run: &Run<'_>) -> Result<()> {
+        let mut undisturbed = UNDISTURBED.subscribe();
+        let steps = async {
+            self.begin(run).await?;
+            run.until(&self.goal()).await?;
+            let known = undisturbed
+                .wait_for(|points| points.contains_key(&self))
+                .await
+                .map(|points| points[&self].clone());
+            let point = known?.map_err(|error| anyhow!("the undisturbed run failed: {error}"))?;
+            run.until_at(self.goal(), &point).await
+        };
+        steps.await.with_context(|| format!("{self:?}"))
+    }
+
+    async fn begin(self, run: &Run<'_>) -> Result<()> {
+        match self {
+            Workflow::Formation => run.create_cluster().await,
+            Workflow::TenantsCome => {
+                run.create_tenant("acme", "Delete").await?;
+                run.create_tenant("retained", "Retain").await?;
+                run.create_tenant("erased", "Delete").await
+            }
+            Workflow::Settings => {
+                let spec = json!({ "quota": { "keys": 7 }, "credentials": { "secretName": "renamed" } });
+                run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
+                run.edit_cluster(json!({ "logging": { "level": "debug" } })).await
+            }
+            Workflow::ScaleOut => run.edit_cluster(json!({ "replicas": 5 })).await,
+            Workflow::ScaleIn => run.edit_cluster(json!({ "replicas": 3 })).await,
+            Workflow::Rollout => {
+                run.edit_cluster(json!({ "image": { "tag": "1.0.1" }, "replication": { "maxBatch": 2048 } }))
+                    .await
+            }
+            Workflow::Replacement => {
+                run.delete(CLAIM, "data-prod-s0-1").await?;
+                run.delete(POD, "prod-s0-1").await
+            }
+            Workflow::Growth => run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await,
+            Workflow::Rotation => {
+                run.edit_cluster(json!({ "maintenance": { "trustRotatedAt": format!("{:.0}", Timestamp::now()) } }))
+                    .await
+            }
+            Workflow::Hibernation => {
+                run.give_up(POD);
+                run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await
+            }
+            Workflow::Waking => run.edit_cluster(json!({ "maintenance": { "hibernated": false } })).await,
+            Workflow::Rebuild => lose_quorum_and_rebuild(run).await,
+            Workflow::Shards => {
+                run.edit_cluster(json!({ "shards": 2 })).await?;
+                run.until(&converged).await?;
+                run.create_tenant("late", "Retain").await
+            }
+            Workflow::TenantsGo => {
+                run.delete(TENANT, "retained").await?;
+                run.delete(TENANT, "erased").await
+            }
+            Workflow::Deletion => {
+                run.give_up(POD);
+                run.delete(CLUSTER, PROD).await?;
+                run.delete(TENANT, "late").await?;
+                run.delete(TENANT, "acme").await
+            }
+        }
+    }
+
+    fn goal(self) -> fn(&Site) -> Result<()> {
+        match self {
+            Workflow::Rotation => rotated,
+            Workflow::Hibernation => hibernated,
+            Workflow::Deletion => only_data_is_left,
+            _ => converged,
+        }
+    }
+}
+
+async fn lose_quorum_and_rebuild(run: &Run<'_>) -> Result<()> {
+    run.site.send_modify(|site| {
+        for process in site.processes.values().filter(|process| process.name != "prod-s0-2") {
+            site.volumes.insert(process.volume.clone(), fastrand::u64(1..));
+        }
+        site.advance();
+    });
+    run.until_so("the loss is named", &|site| has_reason(site.cluster(), "QuorumLost"))
+        .await?;
+    let id = &run.get(CLUSTER, PROD)?["status"]["clusterId"];
+    run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
+        .await
+}
+
+fn has_reason(object: &Value, reason: &str) -> bool {
+    object.items("/status/conditions").any(|condition| condition["reason"] == reason)
+}
+
+fn rotated(site: &Site) -> Result<()> {
+    let authority = &site.get(SECRET, "prod-ca").context("there is no authority")?["data"];
+    let asked: Timestamp = site.cluster().text("/spec/maintenance/trustRotatedAt").parse()?;
+    ensure!(
+        certificate(authority).is_some_and(|own| own.issued >= asked.as_second()),
+        "the authority is the old one"
+    );
+    for process in site.processes.values() {
+        ensure!(
+            process.certificates["ca.crt"] == authority["tls.crt"],
+            "{} trusts another authority",
+            process.name
+        );
+    }
+    converged(site)
+}
+
+fn hibernated(site: &Site) -> Result<()> {
+    ensure!(
+        site.all(POD).count() == 0 && has_reason(site.cluster(), "Hibernated"),
+        "it is not hibernated"
+    );
+    ensure!(
+        site.all(TENANT).all(|tenant| has_reason(tenant, "ClusterHibernated")),
+        "a Tenant does not say so"
+    );
+    Ok(())
+}
+
+/// The claims, and the authority and signing key that belong to their data.
+fn only_data_is_left(site: &Site) -> Result<()> {
+    for kind in KINDS.into_iter().filter(|kind| *kind != CLAIM) {
+        ensure!(
+            site.all(kind).count() == if kind == SECRET { 2 } else { 0 },
+            "a {} is left",
+            kind.name
+        );
+    }
+    Ok(())
+}
+
+type Points = watch::Sender<BTreeMap<Workflow, Result<FixedPoint, String>>>;
+
+/// One run for all tests, beside the first that needs it.
+static UNDISTURBED: LazyLock<Points> = LazyLock::new(Points::default);
+
+/// Runs a test that goes through workflows, and beside it the undisturbed run, unless another test has begun that.
+pub fn beside_undisturbed(test: impl Future<Output = Result<()>>) -> Result<()> {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let record = || {
+        let ended = std::panic::catch_unwind(|| runtime().block_on(record())).unwrap_or_else(|_| Err(anyhow!("it panicked")));
+        let Err(error) = ended else { return };
+        for workflow in LIFE {
+            UNDISTURBED.send_modify(|points| _ = points.entry(*workflow).or_insert_with(|| Err(format!("{error:#}"))));
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| ONCE.call_once(record));
+        runtime().block_on(test)
+    })
+}
+
+async fn record() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::new(&fleet, 0).await?;
+    for workflow in LIFE {
+        workflow.begin(&run).await?;
+        let point = run.fixed_point(workflow.goal()).await?;
+        UNDISTURBED.send_modify(|points| _ = points.insert(*workflow, Ok(point)));
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! An API server that fails, lags, and is away.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde_json::json;
+
+use crate::{
+    expected::converged,
+    fleet::{Fleet, Route},
+    life::{LIFE, beside_undisturbed},
+    objects::TENANT,
+    run::Run,
+    sizes::{has_bars, seeded, size},
+};
+
+const SIDE_BY_SIDE: usize = 20;
+
+#[test]
+fn faults_of_the_api_server_lead_to_the_same_fixed_point() -> Result<()> {
+    beside_undisturbed(async {
+        let (fleet, runs) = (Fleet::start(Route::Proxied).await?, size("KVFLEET_RUNS", 2));
+        fleet.proxy.faults.lock().unwrap().random = Some(seeded());
+        let live = async |number| {
+            let run = Run::new(&fleet, number).await?;
+            for workflow in LIFE {
+                workflow.go_through(&run).await?;
+            }
+            anyhow::Ok(())
+        };
+        stream::iter(0..runs)
+            .map(|number| live(number))
+            .buffer_unordered(SIDE_BY_SIDE)
+            .try_collect::<()>()
+            .await?;
+        let drawn = fleet.proxy.faults.lock().unwrap().drawn.clone();
+        println!("{runs} runs under {drawn:?}");
+        ensure!(!drawn.is_empty(), "there was no fault");
+        Ok(())
+    })
+}
+
+#[tokio::test]
+async fn what_happened_in_an_outage_is_caught_up_without_a_restart() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    run.create_tenant("leaving", "Retain").await?;
+    run.until(&converged).await?;
+    let starts = run.site.borrow().starts;
+
+    fleet.proxy.is_down.send_replace(true);
+    run.site.send_modify(|site| site.groups.get_mut(&0).unwrap().elect_another());
+    run.edit_cluster(json!({ "logging": { "level": "warn" } })).await?;
+    run.delete(TENANT, "leaving").await?;
+    run.create_tenant("coming", "Retain").await?;
+    // Even the short form outlasts the Lease.
+    let outage = Duration::from_secs(size("KVFLEET_OUTAGE_SECONDS", 15));
+    tokio::time::sleep(outage).await;
+    ensure!(
+        !run.site.borrow().stored_tenant("coming").is_object(),
+        "the operator was not cut off"
+    );
+    fleet.proxy.is_down.send_replace(false);
+
+    let back = Instant::now();
+    run.until(&converged).await?;
+    println!("converged {:.1?} after an outage of {outage:?}", back.elapsed());
+    ensure!(run.site.borrow().starts == starts, "a member was restarted");
+    ensure!(!has_bars() || back.elapsed() <= Duration::from_secs(30), "the bar is 30 s");
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! The operator's process: `KVFLEET_OPERATOR_BIN`, or the program that was built with this test.
+
+use std::{
+    fs::File,
+    path::PathBuf,
+    process::{Child, Command},
+    sync::Mutex,
+    time::Duration,
+};
+
+use super::control_plane::{NAMESPACE, RELEASE};
+
+pub struct Operator {
+    kubeconfig: PathBuf,
+    log: PathBuf,
+    child: Mutex<Option<Child>>,
+}
+
+impl Operator {
+    pub fn new(kubeconfig: PathBuf, log: PathBuf) -> Self {
+        Operator {
+            kubeconfig,
+            log,
+            child: Mutex::default(),
+        }
+    }
+
+    /// Always under the same name, as a container that is restarted: it need not wait for its own Lease.
+    pub fn start(&self) {
+        let program = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
+        let program = program.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN");
+        let log = || File::options().create(true).append(true).open(&self.log).unwrap();
+        let child = Command::new(&program)
+            .env_clear()
+            .env("KUBECONFIG", &self.kubeconfig)
+            .envs(std::env::vars().filter(|(name, _)| name == "KVFLEET_LOG_LEVEL"))
+            .envs([
+                ("KVFLEET_NODE_IMAGE", "example.org/kvnode:1.0.0"),
+                ("KVFLEET_NAMESPACE", NAMESPACE),
+                ("KVFLEET_SERVICE_ACCOUNT", RELEASE),
+                ("POD_NAME", "operator"),
+                ("KVFLEET_HEALTH_LISTEN", "127.0.0.1:0"),
+                ("KVFLEET_METRICS_LISTEN", "127.0.0.1:0"),
+            ])
+            .stdout(log())
+            .stderr(log())
+            .spawn();
+        *self.child.lock().unwrap() = Some(child.unwrap_or_else(|error| panic!("{program} cannot be started: {error}")));
+    }
+
+    /// By SIGKILL.
+    pub fn kill(&self) {
+        if let Some(mut child) = self.child.lock().unwrap().take() {
+            child.kill().unwrap();
+            child.wait().unwrap();
+        }
+    }
+
+    pub fn pid(&self) -> Option<u32> {
+        self.child.lock().unwrap().as_ref().map(Child::id)
+    }
+
+    pub fn has_ended_by_itself(&self) -> bool {
+        self.child
+            .lock()
+            .unwrap()
+            .as_mut()
+            .is_some_and(|child| child.try_wait().unwrap().is_some())
+    }
+
+    /// The last lines of its log, without those of other namespaces.
+    pub fn log_of(&self, namespace: &str) -> String {
+        let (log, quoted) = (std::fs::read_to_string(&self.log).unwrap_or_default(), format!("\"{namespace}\""));
+        let lines: Vec<_> = log
+            .lines()
+            .filter(|line| line.contains(&quoted) || !line.contains("\"namespace\""))
+            .collect();
+        lines[lines.len().saturating_sub(20)..].join("\n")
+    }
+
+    /// `VmRSS` or `VmHWM`.
+    pub fn mebibytes(&self, field: &str) -> f64 {
+        let status = self.told_by_kernel("status");
+        let line = status.lines().find(|line| line.starts_with(field)).unwrap();
+        line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
+    }
+
+    /// `utime` and `stime` of proc_pid_stat(5), which count hundredths of a second.
+    pub fn processor_time(&self) -> Duration {
+        let stat = self.told_by_kernel("stat");
+        let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
+        Duration::from_millis(fields.skip(11).take(2).map(|ticks| 10 * ticks.parse::<u64>().unwrap()).sum())
+    }
+
+    fn told_by_kernel(&self, file: &str) -> String {
+        std::fs::read_to_string(format!("/proc/{}/{file}", self.pid().unwrap())).unwrap()
+    }
+}

@@ -1,0 +1,212 @@
+//! What a played member answers. A call that does harm is carried out and recorded: the operator must not have sent it.
+
+use hyper::http::request::Parts;
+use k8s_openapi::jiff::Timestamp;
+use kvfleet_api::{Code, Problem, admin::LEVEL_SHARDS as LEVEL};
+use kvfleet_identity::fingerprint;
+use serde_json::{Value, json};
+
+use super::{
+    certificates::file,
+    group::{Group, Member},
+    site::{Process, Site},
+};
+use crate::objects::Json;
+
+type Answer = Result<Value, Box<Problem>>;
+
+fn refuse(code: Code, detail: &str) -> Answer {
+    Err(Box::new(Problem::new(code, detail, "played")))
+}
+
+pub fn call(site: &mut Site, process: &Process, head: &Parts, body: &Value) -> Answer {
+    let path: Vec<&str> = head.uri.path().split('/').skip(2).collect();
+    let route = (head.method.as_str(), path.as_slice());
+    match route {
+        ("GET", ["members"]) => return Ok(report(site, process)),
+        ("POST", ["membership", "initialize"]) => return initialize(site, process, body),
+        ("POST", ["membership", "rebuild"]) => return rebuild(site, process, body),
+        _ => {}
+    }
+    if site.group_of(process).is_none_or(|group| group.leader.is_none()) {
+        return refuse(Code::NoLeader, "there is no leader");
+    }
+    let own = site.id_of(process);
+    let group = site.groups.get_mut(&process.shard).unwrap();
+    match route {
+        (method, ["members", rest @ ..]) => change_members(group, method, rest, body),
+        ("POST", ["leadership", "transfer"]) => {
+            if group.leader == Some(own) {
+                group.elect_another();
+            }
+            Ok(Value::Null)
+        }
+        ("GET", ["settings"]) => Ok(group.settings.clone()),
+        ("PUT", ["settings"]) => {
+            if body.number("/generation") < group.settings.number("/settings/generation") {
+                return refuse(Code::Conflict, "generation is below the stored one");
+            }
+            group.revision += 1;
+            group.settings = json!({ "revision": group.revision, "settings": body });
+            Ok(group.settings.clone())
+        }
+        ("GET", ["tenants"]) => Ok(group.tenants.values().cloned().collect()),
+        ("GET", ["tenants", name]) => group
+            .tenants
+            .get(*name)
+            .cloned()
+            .map_or_else(|| refuse(Code::RouteNotFound, "no such tenant"), Ok),
+        ("PUT", ["tenants", name]) => {
+            let answer = put_tenant(group, name, body);
+            if site.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {
+                site.violations.insert(format!("the tenant {name} was put on two shards"));
+            }
+            answer
+        }
+        ("DELETE", ["tenants", name]) => delete_tenant(site, process.shard, name, head.uri.query().unwrap_or_default()),
+        _ => {
+            site.violations.insert(format!("{route:?} is not played: add it to {}", file!()));
+            refuse(Code::RouteNotFound, "not played")
+        }
+    }
+}
+
+fn report(site: &Site, process: &Process) -> Value {
+    let own = site.id_of(process);
+    let [bundle, certificate] = ["ca.crt", "tls.crt"].map(|key| fingerprint(file(&process.certificates, key).as_bytes()));
+    let mut report = json!({
+        "clusterId": process.cluster_id, "shard": process.shard, "id": own.to_string(), "name": process.name, "version": process.version,
+        "format": 1, "state": "Blank", "ready": site.is_serving(process), "term": 0, "appliedRevision": 0, "members": [],
+        "supportedLevels": { "lowest": 1, "highest": LEVEL }, "storageUsed": 1 << 20, "tenants": 0,
+        "trust": { "bundle": bundle, "certificate": certificate }, "disk": { "size": 1 << 30, "room": 900 << 20 },
+    });
+    let Some(group) = site.group_of(process) else { return report };
+    let leads = group.leader == Some(own);
+    let role = |id| match group.votes(id) {
+        true if group.leader == Some(id) => "Primary",
+        true => "Follower",
+        false => "Learner",
+    };
+    let standing = |(id, member): (&u64, &Member)| {
+        json!({
+            "id": id.to_string(), "name": member.name, "peer": member.peer, "voter": member.voter, "role": role(*id),
+            "caughtUp": leads && member.caught_up, "lag": leads.then_some(u64::from(!member.caught_up)),
+            "heardMs": (leads && *id != own).then_some(if member.heard_since.is_some() { 10 } else { 60_000 }),
+        })
+    };
+    let change = group.members.iter().find_map(|(id, member)| {
+        let old = member.replaces.filter(|_| leads)?;
+        Some(json!({ "kind": "Replace", "id": id.to_string(), "replaces": old.to_string(), "sinceMs": 0, "stage": "CatchingUp" }))
+    });
+    let mut of_group = json!({
+        "state": "Member", "role": role(own), "term": group.term, "lastLogTerm": group.term, "level": LEVEL, "change": change,
+        "leader": group.leader.and_then(|id| group.members.get_key_value(&id)).map(standing),
+        "lastLogIndex": group.revision, "appliedIndex": group.revision, "appliedRevision": group.revision,
+        "members": group.members.iter().map(standing).collect::<Value>(),
+        "tenants": group.tenants.values().filter(|tenant| tenant["state"] == "Active").count(),
+    });
+    report.as_object_mut().unwrap().append(of_group.as_object_mut().unwrap());
+    report
+}
+
+fn initialize(site: &mut Site, process: &Process, body: &Value) -> Answer {
+    if body.number("/bootstrap") != site.id_of(process) || body["clusterId"] != process.cluster_id {
+        return refuse(Code::Conflict, "another member was meant");
+    }
+    if site.group_of(process).is_none()
+        && site
+            .groups
+            .insert(process.shard, Group::formed_by(body.items("/members")))
+            .is_some()
+    {
+        site.violations.insert(format!("shard {} was formed twice", process.shard));
+    }
+    Ok(Value::Null)
+}
+
+/// Absent: the fence. The other members of the old group are blank in every test.
+fn rebuild(site: &mut Site, process: &Process, body: &Value) -> Answer {
+    let (old, new, term) = (site.id_of(process), fastrand::u64(1..), body.number("/term"));
+    let group = site.groups.get_mut(&process.shard).unwrap();
+    if group.term >= term {
+        return Ok(Value::Null);
+    }
+    if body.number("/survivor") != old {
+        return refuse(Code::Conflict, "another member was meant");
+    }
+    if group.leader.is_some() {
+        site.violations
+            .insert(format!("shard {} was rebuilt while it had a quorum", process.shard));
+    }
+    group.members = [(new, group.members.remove(&old).unwrap())].into();
+    group.term = term;
+    site.volumes.insert(process.volume.clone(), new);
+    Ok(Value::Null)
+}
+
+fn change_members(group: &mut Group, method: &str, path: &[&str], body: &Value) -> Answer {
+    let id = path.first().and_then(|id| id.parse().ok()).unwrap_or_default();
+    match (method, path) {
+        ("POST", []) => _ = group.add(body),
+        ("POST", [_, "promote"]) => match group.members.get_mut(&id).filter(|member| member.caught_up) {
+            Some(member) => member.voter = true,
+            None => return refuse(Code::Conflict, "it is no learner that has caught up"),
+        },
+        ("POST", [_, "replace"]) if group.votes(id) => group.add(body).replaces = Some(id),
+        ("POST", [_, "replace"]) if group.votes(body.number("/id")) => {}
+        ("DELETE", [_]) => group.remove(id),
+        _ => return refuse(Code::Conflict, "the group cannot change so"),
+    }
+    Ok(json!({ "done": group.members.values().all(|member| member.voter), "voters": group.voters().count() }))
+}
+
+/// The rules of `node/src/state/tenants/commands.rs`.
+fn put_tenant(group: &mut Group, name: &str, config: &Value) -> Answer {
+    let (mut id, mut issued) = (group.revision + 1, json!(Timestamp::now().as_second()));
+    if let Some(stored) = group.tenants.get(name) {
+        let old = &stored["config"];
+        let is_lower = |field: &&str| config.number(field) < old.number(field);
+        if old["uid"] != config["uid"] {
+            if stored["state"] != "Released" || old["owner"] != config["owner"] {
+                return refuse(Code::TenantNameTaken, "the name is taken");
+            }
+        } else if ["/generation", "/clusterGeneration", "/credentialGeneration"].iter().any(is_lower) {
+            return refuse(Code::Conflict, "a generation is below the stored one");
+        } else if stored["state"] == "Active" && old == config {
+            return Ok(stored.clone());
+        } else if old["credentialGeneration"] == config["credentialGeneration"] {
+            issued = stored["credentialIssuedAt"].clone();
+        }
+        id = stored.number("/id");
+    }
+    group.revision += 1;
+    let stored = json!({
+        "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
+        "usage": { "storage": 0, "keys": 0 },
+    });
+    group.tenants.insert(name.to_owned(), stored.clone());
+    Ok(stored)
+}
+
+fn delete_tenant(site: &mut Site, shard: u64, name: &str, query: &str) -> Answer {
+    let group = site.groups.get_mut(&shard).unwrap();
+    let Some(stored) = group.tenants.get_mut(name) else {
+        return Ok(Value::Null);
+    };
+    let uid = stored.text("/config/uid").to_owned();
+    if !query.contains(&format!("uid={uid}")) {
+        return refuse(Code::Conflict, "the stored uid is another");
+    }
+    group.revision += 1;
+    let allowed = if query.contains("mode=delete") {
+        group.tenants.remove(name);
+        &site.erasable
+    } else {
+        (stored["state"], stored["revision"]) = (json!("Released"), json!(group.revision));
+        &site.given_up
+    };
+    if !allowed.contains(&uid) {
+        site.violations.insert(format!("the tenant {name} was taken away unasked: {query}"));
+    }
+    Ok(Value::Null)
+}

@@ -9,7 +9,8 @@ use kube::core::{Reason, Rule};
 pub(crate) type Rules = Vec<Rule>;
 
 /// What a Kubernetes quantity of bytes looks like here: digits, then at most one unit.
-const QUANTITY: &str = "^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$";
+/// `isQuantity` says which units there are: the API server estimates a rule's cost by the length of its pattern, and refuses a CRD above a budget.
+const QUANTITY: &str = r"^\d{1,18}([A-Zek](i|\d\d?)?)?$";
 
 /// What a duration looks like.
 const DURATION: &str = "^([0-9]+(ms|s|m|h))+$";
@@ -32,15 +33,15 @@ pub(crate) fn fixed(field: &str, message: &str) -> Rules {
 
 /// Whether what this expression names is well formed: the rules between fields leave others to the field's own rule.
 pub(crate) fn is_quantity(expression: &str) -> String {
-    format!("string({expression}).matches('{QUANTITY}')")
+    format!("(string({expression}).matches(r'{QUANTITY}') && isQuantity(string({expression})))")
 }
 
 /// The quantity `field` is whole, and lies between `least` and `most`.
 pub(crate) fn quantity(field: &str, least: &str, most: &str) -> Rules {
     rule(
         &format!(
-            "string(self).matches('{QUANTITY}') && quantity(string(self)).compareTo(quantity('{least}')) >= 0 \
-             && quantity(string(self)).compareTo(quantity('{most}')) <= 0"
+            "{} && quantity(string(self)).compareTo(quantity('{least}')) >= 0 && quantity(string(self)).compareTo(quantity('{most}')) <= 0",
+            is_quantity("self")
         ),
         &format!("{field} must be a whole number of bytes from {least} to {most}, with a unit if you like: 65536, 64Ki, 10Gi"),
     )

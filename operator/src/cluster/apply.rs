@@ -21,7 +21,7 @@ use super::{
     observe::{Observed, pods::has_members},
     outcome::Outcome,
     plan::{evidence::Evidence, pass},
-    validate::{Validated, offered_image},
+    validate::{Validated, check_tenancy, offered_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
@@ -38,7 +38,10 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
         Ok((objects, validated)) => Box::pin(carry_out(context, observed, objects, validated, notes)).await,
         Err(error) => Outcome::stopped(error),
     };
-    outcome.trouble = outcome.trouble.or(bound);
+    outcome.trouble = outcome
+        .trouble
+        .or(bound)
+        .or(check_tenancy(&observed.cluster.spec, &context.config).err());
     outcome
 }
 

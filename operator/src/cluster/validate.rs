@@ -69,13 +69,6 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         field: "replicas",
         problem: format!("{} is negative: give 1, 3, 5 or 7", spec.replicas),
     })?;
-    if spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector && !config.watch_namespaces.is_empty() {
-        return Err(Error::InvalidSpec {
-            field: "tenancy.allowedNamespaces.from",
-            problem: "Selector needs the labels of namespaces, which an operator with watchNamespaces may not read: use Same or All"
-                .to_owned(),
-        });
-    }
     let generation = cluster.metadata.generation.unwrap_or_default();
     let limits = &spec.limits;
     let settings = Settings {
@@ -145,6 +138,21 @@ pub fn offered_image(cluster: &KvCluster, config: &Config) -> String {
         (Some(tag), None) => format!("{repository}:{tag}"),
         (None, None) => format!("{repository}:{}", config.node_image_tag),
     }
+}
+
+/// Apart from [`validate`], because the members are kept running and repaired in spite of it.
+///
+/// # Errors
+/// [`Error::InvalidSpec`]
+pub fn check_tenancy(spec: &KvClusterSpec, config: &Config) -> Result<(), Error> {
+    if spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector && !config.watch_namespaces.is_empty() {
+        return Err(Error::InvalidSpec {
+            field: "tenancy.allowedNamespaces.from",
+            problem: "Selector needs the labels of namespaces, which an operator with watchNamespaces may not read: use Same or All"
+                .to_owned(),
+        });
+    }
+    Ok(())
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

@@ -142,7 +142,7 @@ test-mutations: ## breaks the code in each way of proof/mutations and expects th
 
 # Whatever else runs on the machine is in the figures. The cargo benches go first: they need the disk to themselves.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
-.PHONY: bench bench-beside bench-failover
+.PHONY: bench bench-beside bench-failover bench-rollouts
 bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point reads: tables, and target/bench.json (about 30 min)
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
@@ -155,6 +155,10 @@ bench-beside: ## puts and gets of this program and of BEFORE=commit, in short tu
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
+bench-rollouts: ## the time to Ready, and 20 rolling restarts under load (about a minute each; RUNS=3 for fewer)
+	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
+	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin rollouts -- --runs $(or $(RUNS),20)
+
 bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed (about 10 min)
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
 	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin failover

@@ -211,6 +211,9 @@ pub struct MemberReport {
     pub role: Option<Role>,
     /// Whether `/readyz` answers 200.
     pub ready: bool,
+    /// See [`Fenced`]; none from a member that cannot be fenced: it is quarantined, or its program is older.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fenced: Option<bool>,
     /// The current term.
     pub term: u64,
     /// The leader that it knows.
@@ -260,6 +263,14 @@ pub struct DiskRoom {
 
 /// From this feature level on, every member of a group forwards the requests of tenants of other shards.
 pub const LEVEL_SHARDS: u32 = 4;
+
+/// `PUT /admin/fenced` → 204.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Fenced {
+    /// While true, also after a restart, the member is not ready and hands leadership on. It still replicates and votes.
+    pub fenced: bool,
+}
 
 /// The feature levels that a program knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -51,6 +51,8 @@ pub mod admin {
     pub const INITIALIZE: &str = "/admin/membership/initialize";
     /// Makes a survivor the only voter of a new group.
     pub const REBUILD: &str = "/admin/membership/rebuild";
+    /// Takes the answering member out of service, or back into it.
+    pub const FENCED: &str = "/admin/fenced";
     /// Hands leadership to another voter.
     pub const TRANSFER: &str = "/admin/leadership/transfer";
     /// Lets a quarantined member put its data aside.

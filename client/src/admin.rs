@@ -8,7 +8,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use kvfleet_api::{
     Code, Problem,
-    admin::{EPOCH_HEADER, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings, SettingsStatus},
+    admin::{EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings, SettingsStatus},
     path,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
@@ -244,6 +244,16 @@ impl AdminClient {
         let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
         let path = format!("{}?to={}", path::admin::TRANSFER, voters.join(","));
         self.call::<IgnoredAny>(address, Method::POST, &path, NOTHING).await.map(drop)
+    }
+
+    /// Takes the member out of service, or back into it.
+    ///
+    /// # Errors
+    /// [`Error`]
+    pub async fn put_fenced(&self, address: SocketAddr, fenced: Fenced) -> Result<(), Error> {
+        self.call::<IgnoredAny>(address, Method::PUT, path::admin::FENCED, Some(&fenced))
+            .await
+            .map(drop)
     }
 
     /// All tenants, released ones too.

@@ -330,6 +330,13 @@ pub(crate) fn object_rules() -> Rules {
         memory_rule("requests"),
         memory_rule("limits"),
         rules::at(
+            "spec.maintenance.fencedMembers",
+            rules::rule(
+                "!has(self.spec.maintenance.fencedMembers) || size(self.spec.maintenance.fencedMembers) * 2 < self.spec.replicas",
+                "maintenance.fencedMembers must name fewer than half of replicas, so that a majority serves: name fewer pods",
+            ),
+        ),
+        rules::at(
             "spec.maintenance.hibernated",
             rules::rule(
                 "self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated",

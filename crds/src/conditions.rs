@@ -86,6 +86,8 @@ impl Reason {
     pub const PAUSED: Self = Self("Paused");
     /// Degraded: a voter is missing or not ready.
     pub const MEMBER_MISSING: Self = Self("MemberMissing");
+    /// Degraded: `maintenance.fencedMembers` keeps a member out of service, or names one that cannot be fenced.
+    pub const MEMBER_FENCED: Self = Self("MemberFenced");
     /// Degraded: a member did not come up on a new pod template, or the new image cannot read the data. No other member is restarted.
     pub const ROLLOUT_STUCK: Self = Self("RolloutStuck");
     /// Degraded: a pod that there shall be cannot be made, scheduled or started, and the message says why.

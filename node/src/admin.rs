@@ -7,6 +7,7 @@
 mod access;
 mod epoch;
 mod failure;
+mod fenced;
 mod formation;
 mod member;
 mod members;

@@ -7,6 +7,7 @@
 //!          /sm/              the state machine (`storage` says what is in it)
 //!          /history/         the changes of records, for those who follow them
 //!          /members.json     the group's members as last known: whom to ask when the rest cannot be read
+//!          /fenced.json      whether the member is fenced
 //!          /epoch.json       the highest epoch that an operator has shown
 //!          /quarantine.json  why the member must not take part any more
 //!          /rebuild.json     a rebuild that the next start carries out
@@ -21,6 +22,7 @@
 mod durable;
 mod epoch;
 mod error;
+mod fenced;
 mod identity;
 mod lock;
 mod members;
@@ -32,6 +34,7 @@ use std::path::{Path, PathBuf};
 
 pub use epoch::{known_epoch, remember_epoch};
 pub use error::DataDirError;
+pub use fenced::{remember_fenced, was_fenced};
 pub use identity::{FORMAT, Identity, NoRandomness, new_cluster_id};
 pub use lock::{Lock, acquire};
 pub use members::{known_members, remember_members, was_member};

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::duration::Duration;
+use crate::{duration::Duration, rules};
 
 /// The times at which members may be restarted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -12,17 +12,14 @@ use crate::duration::Duration;
 pub struct Window {
     /// When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT`
     /// is 02:00 each Saturday.
-    #[schemars(length(max = 128), extend("x-kubernetes-validations" = [{
-        "rule": "self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')",
-        "message": "give five cron fields (minute, hour, day of the month, month, day of the week), such as 0 2 * * SAT",
-    }]))]
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')",
+        "maintenance.window.schedule must be five cron fields (minute, hour, day of the month, month, day of the week): 0 2 * * SAT",
+    )))]
     pub schedule: String,
 
     /// How long it stays open, from 1m to 168h.
-    #[schemars(extend("x-kubernetes-validations" = [{
-        "rule": "self.matches('^([0-9]{1,6}(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')",
-        "message": "give a duration from 1m to 168h, such as 4h",
-    }]))]
+    #[schemars(extend("x-kubernetes-validations" = rules::duration("maintenance.window.duration", "1m", "168h")))]
     pub duration: Duration,
 
     /// The IANA time zone of the schedule, such as Europe/Berlin. Default UTC.

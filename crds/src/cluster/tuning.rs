@@ -214,6 +214,14 @@ pub struct Maintenance {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarted_at: Option<Time>,
 
+    /// Pods that are taken out of service, for example to inspect them: fewer than half of `replicas`.
+    ///
+    /// A fenced member is not ready, hands leadership on, and is not restarted. It still replicates and votes.
+    /// Rollouts and drains of its shard wait meanwhile.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 3), inner(length(max = 63)), extend("x-kubernetes-list-type" = "set"))]
+    pub fenced_members: Vec<String>,
+
     /// When members may be restarted. Default: at any time.
     ///
     /// It delays rollouts, never scaling or the replacement of a lost member.

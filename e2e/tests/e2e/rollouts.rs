@@ -65,17 +65,16 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let before = of_pods(&namespace, "revert", ".metadata.uid")?;
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":{"tag":"nope"}}}"#)?;
-    wait::until_true("status says what is wrong", PATIENCE, || {
-        let degraded = namespace.field("kvcluster/revert", ".status.conditions[?(@.type==\"Degraded\")].message")?;
-        Ok(degraded.contains(":nope") && degraded.contains("cannot be pulled"))
-    })?;
+    let stuck = namespace.told("kvcluster/revert", "Degraded", "RolloutStuck", PATIENCE)?.message;
+    assert!(stuck.contains(":nope") && stuck.contains("cannot be pulled"), "{stuck}");
+    assert_eq!(template()?, runs, "a pod that is lost now returns on the image that works");
     assert!(namespace.condition("kvcluster/revert", "Available", "True")?);
     let meanwhile = of_pods(&namespace, "revert", ".metadata.uid")?;
     let changed: Vec<_> = meanwhile.iter().filter(|(pod, uid)| before.get(*pod) != Some(uid)).collect();
     assert_eq!(changed.len(), 1, "{before:?} {meanwhile:?}");
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":null}}"#)?;
-    let (_, took) = wait::until("all run what ran before", Duration::from_secs(60), || {
+    let (_, took) = wait::until("all run what ran before", Duration::from_secs(30), || {
         namespace
             .condition("kvcluster/revert", "Ready", "True")
             .map(|ready| ready.then_some(()))
@@ -85,5 +84,57 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let after = of_pods(&namespace, "revert", ".metadata.uid")?;
     let spared = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
     assert_eq!(spared, 2, "no healthy member was restarted: {before:?} {after:?}");
+    Ok(())
+}
+
+/// Whatever is done to the StatefulSet by hand is taken back, and a pod that it did not touch keeps running.
+#[test]
+fn a_stateful_set_that_is_edited_is_put_back() -> Result<()> {
+    let namespace = Namespace::new("set")?;
+    namespace.apply(&manifest::cluster("edited", 1))?;
+    namespace.ready("kvcluster/edited")?;
+    let set = "statefulset/edited-s0";
+    let (spec, pod) = (namespace.field(set, ".spec")?, namespace.pod_field("edited-s0-0", ".metadata.uid")?);
+    let added = r#"{"spec":{"minReadySeconds":5,"template":{"spec":{"nodeSelector":{"no":"where"}}}}}"#;
+    let edits: [&[&str]; 5] = [
+        &["patch", set, "-p", added],
+        &["set", "env", set, "KVNODE_LOG_LEVEL=trace"],
+        &["set", "image", set, "kvnode=nope"],
+        &["delete", set, "--cascade=orphan"],
+        &["scale", set, "--replicas=2"],
+    ];
+    for edit in edits {
+        namespace.kubectl(edit)?;
+        wait::until_true(&edit.join(" "), PATIENCE, || {
+            Ok(namespace.field(set, ".spec").is_ok_and(|now| now == spec))
+        })?;
+    }
+    namespace.ready("kvcluster/edited")?;
+    assert_eq!(namespace.pod_field("edited-s0-0", ".metadata.uid")?, pod);
+    Ok(())
+}
+
+/// The primary is fenced: another member leads, and the pod stays as it is, out of service, until the field is removed.
+#[test]
+fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
+    let namespace = Namespace::new("fence")?;
+    namespace.apply(&manifest::cluster("fenced", 3))?;
+    let cluster = "kvcluster/fenced";
+    namespace.ready(cluster)?;
+    let (pod, before) = (namespace.primary("fenced")?, of_pods(&namespace, "fenced", ".metadata.uid")?);
+
+    namespace.patch(
+        cluster,
+        &format!(r#"{{"spec":{{"podLabels":{{"a":"b"}},"maintenance":{{"fencedMembers":["{pod}"]}}}}}}"#),
+    )?;
+    wait::until_true("another member leads, and the fenced one is not ready", PATIENCE, || {
+        Ok(namespace.primary("fenced")? != pod && namespace.pod_field(&pod, ".status.containerStatuses[0].ready")? == "false")
+    })?;
+    namespace.told(cluster, "Degraded", "MemberFenced", PATIENCE)?;
+    assert!(namespace.voters("fenced")?.contains_key(&pod));
+
+    namespace.patch(cluster, r#"{"spec":{"podLabels":null,"maintenance":{"fencedMembers":null}}}"#)?;
+    namespace.ready(cluster)?;
+    assert_eq!(of_pods(&namespace, "fenced", ".metadata.uid")?, before, "the rollout has waited");
     Ok(())
 }

@@ -19,6 +19,7 @@ pub(super) async fn report(State(member): State<Member>) -> Json<MemberReport> {
         reason: None,
         role: status.role,
         ready: member.health.is_ready(),
+        fenced: Some(member.group.is_fenced()),
         term: status.term,
         leader: status.leader,
         last_log_index: status.last_log_index,

@@ -95,6 +95,7 @@ async fn report(State(member): State<Quarantined>) -> Json<MemberReport> {
         reason: Some(member.reason.to_string()),
         role: None,
         ready: false,
+        fenced: None,
         term: 0,
         leader: None,
         last_log_index: None,

@@ -6,14 +6,14 @@ use axum::{
     http::HeaderMap,
     middleware,
     response::Response,
-    routing::{delete, get, post},
+    routing::{delete, get, post, put},
 };
 use kvfleet_api::path::admin as path;
 
 use super::{
     access,
     epoch::{self, Epoch},
-    failure, formation,
+    failure, fenced, formation,
     member::Member,
     members, membership, rebuild, settings, shard, stats, tenants,
 };
@@ -37,6 +37,7 @@ pub fn router(member: Member) -> Router {
         .route(path::REBUILD, post(rebuild::order))
         .route(path::TRANSFER, post(formation::transfer))
         .route(path::RELEASE, post(refuse_release))
+        .route(path::FENCED, put(fenced::put))
         .route(path::TENANTS, get(tenants::list))
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
         .route(path::SETTINGS, get(settings::read).put(settings::put))

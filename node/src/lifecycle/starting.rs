@@ -113,6 +113,7 @@ async fn open_locked(
         }
     };
 
+    group.set_fenced(crate::data_dir::was_fenced(data_dir.path()));
     let member = admin::Member {
         group: group.clone(),
         views: views.clone(),

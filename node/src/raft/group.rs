@@ -157,6 +157,17 @@ impl Group {
         self.parts.status.subscribe()
     }
 
+    /// A fenced member is not ready, and hands leadership on as soon as it has it. It still votes, and may win an election: its log may be
+    /// the only complete one.
+    pub fn set_fenced(&self, fenced: bool) {
+        self.parts.health.set_fenced(fenced);
+    }
+
+    /// See [`Group::set_fenced`].
+    pub fn is_fenced(&self) -> bool {
+        self.parts.health.is_fenced()
+    }
+
     /// Whether clients should be sent here.
     pub fn is_ready(&self) -> bool {
         self.readiness().is_ok()

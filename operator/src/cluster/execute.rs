@@ -15,7 +15,7 @@ pub mod trust;
 mod volumes;
 
 use kube::{ResourceExt, runtime::events::EventType};
-use kvfleet_api::admin::{Initialize, MemberAddress};
+use kvfleet_api::admin::{Fenced, Initialize, MemberAddress};
 use kvfleet_crds::{
     cluster::{Formation, MemberStatus, ShardStatus},
     conditions::Reason,
@@ -61,6 +61,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             Box::pin(volumes::execute(context, observed, &mut notes.volumes, act)).await?;
             mark_formed(context, validated, &observed.claims).await
         }
+        Step::Fence { pod, fenced } => restart::fence(observed, pod, Fenced { fenced: *fenced }).await,
         Step::Wait(_) => Ok(()),
         Step::Hibernate => {
             // `whenDeleted` is obeyed meanwhile, but no claim may come to say that it was formed.

@@ -116,6 +116,7 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
         reason: None,
         role: Some(role),
         ready: true,
+        fenced: Some(false),
         term: 4,
         leader: Some(address(0)),
         last_log_index: Some(1),

@@ -5,6 +5,7 @@
 
 pub mod claims;
 pub mod claims_to_come;
+pub mod fenced;
 pub mod fetch;
 pub mod hibernation;
 pub mod members;

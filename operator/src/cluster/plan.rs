@@ -34,6 +34,8 @@ pub enum Step {
     Set,
     /// Put the settings that travel through the log.
     Settings,
+    /// Take a member out of service, or back into it.
+    Fence { pod: String, fenced: bool },
     /// Nothing yet: for people, what is missing.
     Wait(String),
     /// Write down who founds the group and who is told to. Where status says that it was formed before, its data is lost, and that is told.
@@ -88,6 +90,7 @@ const RULES: &[Rule] = &[
     |evidence| restart::remake(evidence).map(Step::Restart),
     formation,
     // From here on the group is formed, and a majority has its data.
+    |evidence| evidence.fence_due.clone().map(|(pod, fenced)| Step::Fence { pod, fenced }),
     |evidence| restart::revive(evidence).map(Step::Restart),
     // Before changes of members, which may wait for room or for a pod whose volume is lost.
     |evidence| volumes::growth::next(&evidence.volumes).map(Step::Volumes),

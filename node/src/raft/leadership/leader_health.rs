@@ -7,8 +7,15 @@
 //! - No room above the reserve here, while a quorum has some: another member leads. No quorum with room: commands that add data are
 //!   refused, the others go on.
 //! - A clock that is off by more than [`SKEW_MS`] for [`SKEWED_FOR`]: a voter whose clock is not.
+//! - A member that is fenced: any other voter.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{
@@ -60,6 +67,7 @@ enum Unfit {
     Slow,
     NoRoom,
     Clock,
+    Fenced,
 }
 
 /// What keeps a member's disk.
@@ -83,6 +91,7 @@ pub(crate) struct LeaderHealth {
     core: Arc<Core>,
     progress: Arc<Progress>,
     intake: watch::Sender<Intake>,
+    fenced: AtomicBool,
 }
 
 impl LeaderHealth {
@@ -91,7 +100,16 @@ impl LeaderHealth {
             core,
             progress,
             intake: watch::Sender::new(Intake::All),
+            fenced: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn set_fenced(&self, fenced: bool) {
+        self.fenced.store(fenced, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.fenced.load(Ordering::Relaxed)
     }
 
     /// The longest that something has waited for this member's disk, if anything does.
@@ -134,7 +152,9 @@ impl LeaderHealth {
             let skewed = self.core.transport.clock().skew_ms().unsigned_abs() > SKEW_MS;
             skewed_since = if skewed { skewed_since.or(Some(Instant::now())) } else { None };
             let rested = rest_until.is_none_or(|until| Instant::now() >= until);
-            let unfit = self.unfit(skewed_since).filter(|unfit| rested || *unfit == Unfit::Slow);
+            let unfit = self
+                .unfit(skewed_since)
+                .filter(|unfit| rested || matches!(unfit, Unfit::Slow | Unfit::Fenced));
             if let Some(unfit) = unfit {
                 self.yield_leadership(unfit).await;
                 rest_until = Some(Instant::now() + REST);
@@ -168,6 +188,8 @@ impl LeaderHealth {
     fn unfit(&self, skewed_since: Option<Instant>) -> Option<Unfit> {
         if self.stall().is_some_and(|stall| stall.since >= SLOW) {
             Some(Unfit::Slow)
+        } else if self.is_fenced() {
+            Some(Unfit::Fenced)
         } else if self.core.transport.disk_space().own() == 0 && self.quorum_has_room(Some(self.core.settings.id)) {
             Some(Unfit::NoRoom)
         } else {
@@ -180,7 +202,7 @@ impl LeaderHealth {
     async fn yield_leadership(&self, unfit: Unfit) {
         let (space, clock) = (self.core.transport.disk_space(), self.core.transport.clock());
         let better = |member: u64| match unfit {
-            Unfit::Slow => true,
+            Unfit::Slow | Unfit::Fenced => true,
             Unfit::NoRoom => space.of(member).is_some_and(|room| room > 0),
             Unfit::Clock => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= SKEW_MS),
         };
@@ -192,6 +214,7 @@ impl LeaderHealth {
             Unfit::Slow => self
                 .stall()
                 .map_or_else(|| "the disk is slow".to_owned(), |stall| stall.to_string()),
+            Unfit::Fenced => "this member is fenced".to_owned(),
             Unfit::NoRoom => "the disk has no room above its reserve".to_owned(),
             Unfit::Clock => format!("the clock is {} ms from the median of the voters' clocks", clock.skew_ms()),
         };

@@ -13,6 +13,9 @@ use crate::raft::leadership::{
 const READY_LAG: u64 = 10_000;
 
 pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshness) -> Result<(), String> {
+    if health.is_fenced() {
+        return Err("the member is fenced; take it out of maintenance.fencedMembers".to_owned());
+    }
     if let Some(stall) = health.stall().filter(|stall| stall.since >= SLOW) {
         return Err(format!("{stall}; look at the volume of this member"));
     }

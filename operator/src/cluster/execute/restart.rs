@@ -3,6 +3,11 @@
 //! In: a [`Restart`] of the plan. Out: the pod's eviction, which Kubernetes refuses while a drain takes another member away. Absent: the
 //! decision.
 
+use std::net::SocketAddr;
+
+use kvfleet_api::admin::Fenced;
+use kvfleet_client::admin::AdminClient;
+
 use super::pods::{evict, make_again};
 use crate::{
     cluster::{
@@ -36,14 +41,29 @@ pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) 
 /// # Errors
 /// [`Error::Waits`]; [`Error::Member`].
 pub async fn hand_over(observed: &Observed, pod: &str) -> Result<(), Error> {
-    let member = observed.members.iter().find(|member| member.pod == pod);
-    let (Some(admin), Some(address)) = (&observed.admin, member.and_then(|member| member.seen.as_ref()?.address)) else {
-        return Err(Error::Waits(format!("{pod} is to hand over its leadership and has no address")));
-    };
+    let (admin, address) = reach(observed, pod)?;
     admin
         .transfer_leadership(address)
         .await
         .map_err(Error::member(format!("hand over the leadership of {pod}")))?;
     tracing::info!(namespace = observed.namespace(), pod, "the primary has handed over");
     Ok(())
+}
+
+/// Tells the member in this pod whether it is fenced.
+///
+/// # Errors
+/// [`Error::Waits`]; [`Error::Member`].
+pub async fn fence(observed: &Observed, pod: &str, fenced: Fenced) -> Result<(), Error> {
+    let (admin, address) = reach(observed, pod)?;
+    admin
+        .put_fenced(address, fenced)
+        .await
+        .map_err(Error::member(format!("change the fence of {pod}")))
+}
+
+fn reach<'a>(observed: &'a Observed, pod: &str) -> Result<(&'a AdminClient, SocketAddr), Error> {
+    let member = observed.members.iter().find(|member| member.pod == pod);
+    let way = observed.admin.as_ref().zip(member.and_then(|member| member.seen.as_ref()?.address));
+    way.ok_or_else(|| Error::Waits(format!("waiting until {pod} has an address")))
 }

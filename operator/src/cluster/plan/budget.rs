@@ -22,6 +22,8 @@ pub enum Blocked {
     /// The leader is changing the members, or is between two changes with two voters, which need each other.
     Changing,
     NotReady(String),
+    /// A fenced member is not restarted, and is the one member that may be out of service.
+    Fenced(String),
     /// The leader does not hear this voter, or it lacks entries.
     Behind(String),
 }
@@ -32,6 +34,7 @@ impl fmt::Display for Blocked {
             Blocked::NoLeader => formatter.write_str("until there is a primary"),
             Blocked::Changing => formatter.write_str("until the change of members has ended"),
             Blocked::NotReady(pod) => write!(formatter, "until {pod} is ready"),
+            Blocked::Fenced(pod) => write!(formatter, "until {pod} is taken out of spec.maintenance.fencedMembers"),
             Blocked::Behind(pod) => write!(formatter, "until {pod} has caught up"),
         }
     }
@@ -42,7 +45,7 @@ impl Blocked {
     pub fn awaited(&self) -> &str {
         match self {
             Blocked::NoLeader | Blocked::Changing => "the primary",
-            Blocked::NotReady(pod) | Blocked::Behind(pod) => pod,
+            Blocked::NotReady(pod) | Blocked::Fenced(pod) | Blocked::Behind(pod) => pod,
         }
     }
 }
@@ -66,6 +69,9 @@ impl<'a> Budget<'a> {
     /// # Errors
     /// [`Blocked`]
     pub fn may_lose(&self, pod: &str) -> Result<(), Blocked> {
+        if let Some(place) = self.evidence.places.iter().find(|place| self.evidence.fenced.contains(&place.pod)) {
+            return Err(Blocked::Fenced(place.pod.clone()));
+        }
         let group = self.group.ok_or(Blocked::NoLeader)?;
         let is_ready = |voter: &&GroupMember| self.place(voter).is_some_and(|place| place.is(|run| run.ready));
         let mut others = group.voters().filter(|voter| voter.pod != pod && voter.ordinal.is_some());

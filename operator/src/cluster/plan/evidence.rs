@@ -10,6 +10,7 @@ use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
     hibernation,
+    fenced,
     members::{named, primary},
     pod_state::PodState,
     pods::is_outdated,
@@ -100,6 +101,10 @@ pub struct Evidence {
     /// Whether the StatefulSet is being deleted.
     pub set_going: bool,
     pub drift: Drift,
+    /// The pods that the spec fences.
+    pub fenced: Vec<String>,
+    /// A member that is not fenced as the spec says, and whether it is to be.
+    pub fence_due: Option<(String, bool)>,
 }
 
 impl Evidence {
@@ -166,6 +171,8 @@ impl Evidence {
             expendable: remake::expendable(observed, spec_hash),
             set_going: observed.set.as_ref().is_some_and(|set| set.deleting),
             drift: Drift::default(),
+            fenced: observed.cluster.spec.maintenance.fenced_members.clone(),
+            fence_due: fenced::due(observed),
         }
     }
 

@@ -34,6 +34,8 @@ pub(super) fn evidence(formation: Formation, places: &[Option<(u64, MemberState)
         no_restart: None,
         expendable: Vec::new(),
         set_going: false,
+        fenced: Vec::new(),
+        fence_due: None,
         drift: Default::default(),
     }
 }

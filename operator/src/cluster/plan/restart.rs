@@ -9,7 +9,7 @@ use std::fmt;
 use kvfleet_api::admin::MemberState;
 
 use super::{
-    budget::Budget,
+    budget::{Blocked, Budget},
     evidence::{Evidence, Place},
 };
 
@@ -56,6 +56,7 @@ impl fmt::Display for Restart {
 pub(super) fn remake(evidence: &Evidence) -> Option<Restart> {
     let mut pods = evidence.expendable.clone();
     pods.retain(|pod| !evidence.volumes.goes_with(pod));
+    pods.retain(|pod| !evidence.fenced.contains(pod));
     (!pods.is_empty()).then(|| Restart {
         act: Act::Remake(pods),
         others: Vec::new(),
@@ -76,6 +77,7 @@ pub(super) fn revive(evidence: &Evidence) -> Option<Restart> {
     let keeps_data = |place: &&Place| !evidence.volumes.goes_with(&place.pod);
     let blocked = outdated(evidence)
         .filter(keeps_data)
+        .filter(|place| !evidence.fenced.contains(&place.pod))
         .find(|place| place.heard.is_none() && place.is(|run| run.blocked));
     if let Some(place) = blocked.filter(|_| present_run && !evidence.in_memory) {
         return Some(with_others(evidence, Act::Delete(place.pod.clone())));
@@ -117,7 +119,12 @@ fn take_down(evidence: &Evidence, place: &Place) -> Act {
         return Act::Wait(format!("{pod} restarts"));
     }
     if let Err(blocked) = Budget::of(evidence).may_lose(&pod) {
-        return Act::Wait(format!("the restart of members waits {blocked}"));
+        let why = format!("the restart of members waits {blocked}");
+        return if matches!(blocked, Blocked::Fenced(_)) {
+            Act::Halt(why)
+        } else {
+            Act::Wait(why)
+        };
     }
     let is_alone = evidence.group.as_ref().is_some_and(|group| group.voters().count() == 1);
     if evidence.in_memory && is_alone {

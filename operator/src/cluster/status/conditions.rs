@@ -16,7 +16,7 @@ use super::maintenance::Maintenance;
 use crate::{
     cluster::{
         observe::{
-            Heard, Member, Observed,
+            Heard, Member, Observed, fenced,
             members::{named, primary},
             obstacles::Obstacle,
         },
@@ -51,6 +51,10 @@ pub struct Findings {
     rollout: Option<String>,
     /// Why it has stopped.
     stuck: Option<String>,
+    /// What has become of `maintenance.fencedMembers`.
+    fenced: Option<String>,
+    /// Voters that count to the quorum though they are not ready.
+    fenced_voters: usize,
     /// Where it is paused: what waits for the end of the pause.
     paused: Option<Vec<String>>,
     waits_for: Option<String>,
@@ -98,6 +102,7 @@ impl Findings {
         let missing = pairs().filter(|(seen, member)| {
             unreachable(seen).is_none()
                 && !restarts(seen)
+                && !fenced::takes_part(seen)
                 && !(elects && is_there(seen))
                 && if member.voter {
                     !member.ready
@@ -129,9 +134,14 @@ impl Findings {
             obstacles: outcome.obstacles.clone(),
             paused: (observed.cluster.spec.maintenance.paused).then(|| held_back(outcome)),
             rollout,
+            fenced: fenced::message(observed),
+            fenced_voters: pairs()
+                .filter(|(seen, member)| member.voter && !member.ready && fenced::takes_part(seen))
+                .count(),
             stuck: stuck_message(observed),
             waits_for: match &outcome.step {
                 Some(Step::Wait(what)) => Some(what.clone()),
+                Some(Step::Fence { pod, .. }) => Some(format!("changing the fence of {pod}")),
                 _ => None,
             },
             change: change.map(|change| {
@@ -174,7 +184,7 @@ impl Findings {
         let lost = |message| no(Reason::QUORUM_LOST, message);
         let quorum = self.voters / 2 + 1;
         match (&self.leader, &self.was_available) {
-            (Some(leader), _) if self.ready_voters >= quorum => yes(format!(
+            (Some(leader), _) if self.ready_voters + self.fenced_voters >= quorum => yes(format!(
                 "{leader} leads, {} of {} members are ready",
                 self.ready_voters, self.voters
             )),
@@ -294,6 +304,9 @@ impl Findings {
         if let Some((reason, message)) = &self.volume_trouble {
             return yes(*reason, message.clone());
         }
+        if let Some(fenced) = &self.fenced {
+            return yes(Reason::MEMBER_FENCED, fenced.clone());
+        }
         let message = match self.trouble {
             Some(_) => "no member is missing; what is not applied yet is said by Progressing",
             None => "nothing is wrong",
@@ -364,6 +377,7 @@ fn held_back(outcome: &Outcome) -> Vec<String> {
         Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.act)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
         Some(Step::Volumes(act)) => waiting.push(act.to_string()),
+        Some(Step::Fence { pod, .. }) => waiting.push(format!("the fence of {pod}")),
         Some(Step::Wait(what)) => waiting.push(what.clone()),
         Some(Step::Intend(_) | Step::Renew(_) | Step::Initialize { .. }) => waiting.push("the formation of the group".to_owned()),
         Some(Step::FormationLost(what)) => waiting.push(what.clone()),

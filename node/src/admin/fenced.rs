@@ -1,0 +1,21 @@
+//! `PUT /admin/fenced`: takes this member out of service, or back into it. It goes on replicating and voting.
+
+use axum::{body::Bytes, extract::State, http::StatusCode};
+use kvfleet_api::admin::Fenced;
+
+use super::{failure, member::Member};
+use crate::{data_dir::remember_fenced, json, problem::Failure};
+
+pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
+    let Fenced { fenced } = json::parse(&body)?;
+    // In force before it is stored: a bad disk is a reason to fence a member.
+    member.group.set_fenced(fenced);
+    tracing::info!(fenced, "the member's fence was changed");
+    let stored = tokio::task::spawn_blocking(move || remember_fenced(&member.data_dir, fenced).map_err(|error| error.to_string())).await;
+    match stored.unwrap_or_else(|error| Err(error.to_string())) {
+        Ok(()) => Ok(StatusCode::NO_CONTENT),
+        Err(error) => Err(failure::internal(format!(
+            "the change holds only until the member restarts: {error}"
+        ))),
+    }
+}

@@ -7,8 +7,8 @@
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
-use super::rollout;
-use crate::cluster::observe::{Member, Observed, pod_state::PodState};
+use super::{group::Group, rollout};
+use crate::cluster::observe::{Heard, Member, Observed, pod_state::PodState};
 
 /// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
 /// is added. After that the group gets its redundancy back.
@@ -33,14 +33,9 @@ pub(super) fn expendable(observed: &Observed, spec_hash: &str) -> Vec<String> {
     let has_failed = |member: &&Member| {
         let never_ran = member.seen.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
         let is_free = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
-        // One that is merely slow to start gets all of its time.
-        is_of(member, spec_hash)
-            && is_free
-            && if is_blocked(member) {
-                is_needed || is_over
-            } else {
-                never_ran && is_over
-            }
+        let is_down = is_blocked(member) || is_overdue(observed, member);
+        // A process that runs may be replaying a long log, and gets all of its time.
+        is_of(member, spec_hash) && is_free && is_down && (is_over || (is_needed && (never_ran || is_blocked(member))))
     };
     let earlier = stuck(observed, &good.hash).filter(|member| !is_of(member, spec_hash));
     earlier.chain(members().filter(has_failed)).map(name).collect()
@@ -53,8 +48,18 @@ fn stuck<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item =
         let outdated = pod.spec_hash.as_deref() != Some(spec_hash);
         // A volume keeps what the last process wrote; memory goes with the pod, and a voter's entries may be in it.
         let keeps = !observed.cluster.spec.storage.is_in_memory() || pod.never_ran || formation != Formation::Formed;
-        outdated && pod.never_ready && !pod.deleting && holds_nothing(member, &pod.state, formation) && (keeps || member.report.is_some())
+        let is_idle = || holds_nothing(member, &pod.state, formation) || is_overdue(observed, member);
+        outdated && pod.never_ready && !pod.deleting && is_idle() && (keeps || member.report.is_some())
     })
+}
+
+/// It has had its time to start, and neither the operator nor the leader hears it.
+fn is_overdue(observed: &Observed, member: &Member) -> bool {
+    let created = member.seen.as_ref().filter(|pod| pod.never_ready && !pod.deleting).and_then(|pod| pod.created);
+    let is_heard = |group: Group| group.members.iter().any(|known| known.pod == member.pod && known.heard);
+    created.is_some_and(|created| rollout::age(observed, created) >= rollout::START_SECONDS)
+        && matches!(member.heard(), Heard::Silent(_))
+        && !Group::of(observed).is_some_and(is_heard)
 }
 
 fn holds_nothing(member: &Member, state: &PodState, formation: Formation) -> bool {

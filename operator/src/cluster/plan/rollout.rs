@@ -19,7 +19,7 @@ const BLOCKED_SECONDS: i64 = 10;
 /// An eviction shows within this, and a StatefulSet makes a pod within this, unless the request is refused.
 const REQUEST_SECONDS: i64 = 30;
 /// A pod whose member has not reached its leader after this has failed.
-const START_SECONDS: i64 = 60;
+pub(super) const START_SECONDS: i64 = 60;
 /// A restarted member that is not ready after this is missing like any other.
 const RESTART_SECONDS: i64 = 120;
 const KNOWN_IMAGES: usize = 4;

@@ -8,7 +8,10 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use kvfleet_api::{
     Code, Problem,
-    admin::{EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings, SettingsStatus},
+    admin::{
+        EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
+        SettingsStatus,
+    },
     path,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };

@@ -16,6 +16,8 @@ mod observe;
 mod outcome;
 mod pace;
 mod plan;
+mod played;
+pub mod preview;
 mod shard;
 mod shards;
 mod status;

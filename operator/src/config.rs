@@ -26,12 +26,21 @@ pub struct Arguments {
 }
 
 /// What to do.
-#[derive(Clone, Copy, Debug, Subcommand)]
+#[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// Reconcile until stopped (the default).
     Run,
     /// Take the finalizer `kvfleet.dev/tenant-data` off every Tenant, and leave: for the removal of the operator.
     LiftFinalizers,
+    /// Print the steps that applying a KvCluster would cause. Uses your kubeconfig, and changes nothing.
+    Plan {
+        /// The manifest; `-` for standard input.
+        #[arg(short, long)]
+        filename: std::path::PathBuf,
+        /// The namespace, where the manifest names none. Default: that of the kubeconfig.
+        #[arg(short, long)]
+        namespace: Option<String>,
+    },
 }
 
 /// What every command takes.
@@ -175,6 +184,21 @@ pub enum ConfigError {
 }
 
 impl Config {
+    /// The repository and the tag that stand for the operator's default image where `plan` is not told it.
+    pub const UNKNOWN: &str = "(default)";
+
+    /// For `plan`, which runs outside the operator's pod and needs nothing of its identity.
+    ///
+    /// # Errors
+    /// As [`Config::new`].
+    pub fn for_preview(common: Common, mut arguments: RunArguments) -> Result<Self, ConfigError> {
+        arguments.node_image.get_or_insert_with(|| format!("{0}:{0}", Self::UNKNOWN));
+        for unused in [&mut arguments.namespace, &mut arguments.service_account, &mut arguments.pod_name] {
+            *unused = Some(Self::UNKNOWN.to_owned());
+        }
+        Self::new(common, arguments)
+    }
+
     /// Checks what `run` was told.
     ///
     /// # Errors

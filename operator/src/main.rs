@@ -1,8 +1,11 @@
 //! The operator's process: parses what it was told and calls the library.
 
+use std::io::Write as _;
+
 use anyhow::Context as _;
 use clap::Parser;
 use kvfleet_operator::{
+    cluster::preview::preview,
     config::{Arguments, Command, Config},
     lift_finalizers, logging, run,
 };
@@ -30,6 +33,19 @@ async fn main() -> anyhow::Result<()> {
         .context("there is no way to an API server: run in a pod, or set KUBECONFIG")?;
     match command.unwrap_or(Command::Run) {
         Command::Run => run(Config::new(common, arguments)?, kubernetes, shutdown).await?,
+        Command::Plan { filename, namespace } => {
+            let manifest = match filename.to_str() {
+                Some("-") => std::io::read_to_string(std::io::stdin()),
+                _ => std::fs::read_to_string(&filename),
+            };
+            let manifest = manifest.with_context(|| format!("cannot read {} (--filename)", filename.display()))?;
+            let namespace = namespace.unwrap_or_else(|| kubernetes.default_namespace.clone());
+            let (client, config) = (kube::Client::try_from(kubernetes)?, Config::for_preview(common, arguments)?);
+            tokio::select! {
+                steps = preview(&client, &config, &namespace, &manifest) => writeln!(std::io::stdout(), "{}", steps?)?,
+                () = shutdown => anyhow::bail!("stopped before the plan was complete"),
+            }
+        }
         Command::LiftFinalizers => {
             let client = kube::Client::try_from(kubernetes)?;
             let lifted = tokio::select! {

@@ -17,6 +17,7 @@ mod volumes;
 use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::admin::{Fenced, Initialize, MemberAddress};
 use kvfleet_crds::{
+    KvClusterStatus,
     cluster::{Formation, MemberStatus, ShardStatus},
     conditions::Reason,
     names::{ClusterNames, PORT_PEER},
@@ -98,7 +99,9 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             if observed.formation() == Formation::Formed {
                 begin_anew(context, observed, notes).await;
             }
-            intend(context, validated, observed, notes, bootstrap, founders).await?;
+            // Status first. The object's version goes along: had it changed since it was read, this decision would rest on the past.
+            let status = intention(validated, observed, bootstrap, founders);
+            write(context, &observed.cluster, &mut notes.written, status).await?;
             initialize(context, validated, observed, &claims, bootstrap, founders).await
         }
         Step::Initialize { bootstrap, founders } => {
@@ -132,15 +135,8 @@ async fn begin_anew(context: &Context, observed: &Observed, notes: &mut Notes) {
     notes.refusals.forget();
 }
 
-/// Status first. The object's version goes along: had it changed since it was read, this decision would rest on the past.
-async fn intend(
-    context: &Context,
-    validated: &Validated,
-    observed: &Observed,
-    notes: &mut Notes,
-    bootstrap: &Founder,
-    founders: &[Founder],
-) -> Result<(), Error> {
+/// The status that names who founds the group.
+pub fn intention(validated: &Validated, observed: &Observed, bootstrap: &Founder, founders: &[Founder]) -> KvClusterStatus {
     let members = founders.iter().map(|founder| MemberStatus {
         pod: founder.pod.clone(),
         id: Some(founder.id.to_string()),
@@ -161,7 +157,7 @@ async fn intend(
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         ..ShardStatus::of(observed.shard, Formation::Intended)
     }];
-    write(context, &observed.cluster, &mut notes.written, status).await
+    status
 }
 
 async fn initialize(

@@ -46,27 +46,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         pods.iter().any(|pod| pod.name_any() == name)
     });
     let there = highest.map_or(0, |ordinal| ordinal + 1);
-    let (size, places) = match formation {
-        Formation::Pending => {
-            // After a KvCluster that was larger: its group may need all its volumes. Where they do not agree, `validate` says so.
-            let id = claims::identity(&names, status.cluster_id.as_deref(), &claims, replicas)
-                .ok()
-                .flatten();
-            let size = replicas.max(claims::places(&names, id.as_deref(), &claims));
-            (size, size.max(there))
-        }
-        Formation::Intended => {
-            let founders = shard.and_then(|shard| u32::try_from(shard.members.len()).ok());
-            // Status may be edited too.
-            let founders = founders.unwrap_or(replicas).min(MOST_PODS);
-            (founders, founders)
-        }
-        Formation::Formed => {
-            let told = set::told(shard.and_then(|shard| shard.pods), set_size);
-            let size = told.unwrap_or_else(|| set::size_without_set(there, &names, status.cluster_id.as_deref(), &claims));
-            (size, replicas.max(size).max(there))
-        }
-    };
+    let (size, places) = set::extent(cluster, &status, &names, &claims, set_size, there);
     let members = join_all((0..places).map(|ordinal| {
         let name = names.pod(names.shard(), ordinal);
         let pod = pods.iter().find(|pod| pod.name_any() == name);

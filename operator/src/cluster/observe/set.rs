@@ -4,13 +4,46 @@
 //! goes only after its member has left it.
 
 use kvfleet_api::admin::MemberStanding;
-use kvfleet_crds::{cluster::Formation, names::ClusterNames};
+use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation, names::ClusterNames};
 
 use super::{
     Claim, Member, Observed, claims, hibernation,
     members::{named, primary},
 };
-use crate::cluster::shard::{MOST_PODS, replicas};
+use crate::cluster::shard::{MOST_PODS, replicas, shard};
+
+/// How many pods were decided on before, and how many places are looked at. `there` is one more than the highest ordinal of a pod.
+pub fn extent(
+    cluster: &KvCluster,
+    status: &KvClusterStatus,
+    names: &ClusterNames,
+    claims: &[Claim],
+    set_size: Option<u32>,
+    there: u32,
+) -> (u32, u32) {
+    let (replicas, shard) = (replicas(cluster), shard(status));
+    match shard.map(|shard| shard.formation).unwrap_or_default() {
+        Formation::Pending => {
+            // After a KvCluster that was larger: its group may need all its volumes. Where they do not agree, `validate` says so.
+            let id = claims::identity(names, status.cluster_id.as_deref(), claims, replicas)
+                .ok()
+                .flatten();
+            let size = replicas.max(claims::places(names, id.as_deref(), claims));
+            (size, size.max(there))
+        }
+        Formation::Intended => {
+            let founders = shard.and_then(|shard| u32::try_from(shard.members.len()).ok());
+            // Status may be edited too.
+            let founders = founders.unwrap_or(replicas).min(MOST_PODS);
+            (founders, founders)
+        }
+        Formation::Formed => {
+            let told = told(shard.and_then(|shard| shard.pods), set_size);
+            let size = told.unwrap_or_else(|| size_without_set(there, names, status.cluster_id.as_deref(), claims));
+            (size, replicas.max(size).max(there))
+        }
+    }
+}
 
 /// How many pods a group that runs has to have whose StatefulSet is gone: those that are there, and all that its data may need for a
 /// majority.

@@ -9,8 +9,7 @@ use super::{group::Group, rebuild, remake, rollout};
 use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
-    hibernation,
-    fenced,
+    fenced, hibernation,
     members::{named, primary},
     pod_state::PodState,
     pods::is_outdated,

@@ -55,7 +55,11 @@ fn stuck<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item =
 
 /// It has had its time to start, and neither the operator nor the leader hears it.
 fn is_overdue(observed: &Observed, member: &Member) -> bool {
-    let created = member.seen.as_ref().filter(|pod| pod.never_ready && !pod.deleting).and_then(|pod| pod.created);
+    let created = member
+        .seen
+        .as_ref()
+        .filter(|pod| pod.never_ready && !pod.deleting)
+        .and_then(|pod| pod.created);
     let is_heard = |group: Group| group.members.iter().any(|known| known.pod == member.pod && known.heard);
     created.is_some_and(|created| rollout::age(observed, created) >= rollout::START_SECONDS)
         && matches!(member.heard(), Heard::Silent(_))

@@ -1,0 +1,106 @@
+//! What Kubernetes and the members of a [`World`] do by themselves.
+
+use k8s_openapi::{api::core::v1::PersistentVolumeClaimStatus, jiff::SignedDuration};
+
+use super::{Seat, World};
+use crate::cluster::{
+    observe::{SeenPod, pod_state::PodState},
+    shard::MOST_PODS,
+};
+
+impl World {
+    /// A second passes. Each pod moves on by one state, so that the plan sees all of them.
+    pub fn tick(&mut self) {
+        self.now += SignedDuration::from_secs(1);
+        self.set.take_if(|set| set.seen.deleting);
+        for disk in self.disks.values_mut().filter(|_| self.leader.is_some()) {
+            disk.behind = disk.behind.saturating_sub(1);
+        }
+        for ordinal in 0..MOST_PODS {
+            self.move_pod(ordinal);
+        }
+        for claim in self
+            .claims
+            .values_mut()
+            .filter(|claim| claim.status.as_ref().is_none_or(|status| status.phase.as_deref() != Some("Lost")))
+        {
+            claim.status = Some(PersistentVolumeClaimStatus {
+                phase: Some("Bound".to_owned()),
+                capacity: claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.clone()),
+                ..PersistentVolumeClaimStatus::default()
+            });
+        }
+        self.elect(None);
+        for ordinal in 0..MOST_PODS {
+            let ready = self.report(ordinal).is_some_and(|report| report.ready);
+            if let Some(pod) = self.pods.get_mut(&ordinal) {
+                pod.ready = ready;
+                pod.never_ready &= !ready;
+            }
+        }
+    }
+
+    /// The leader stays if it can, and is not the one that steps down.
+    pub(super) fn elect(&mut self, steps_down: Option<Seat>) {
+        let live = || self.voters().filter(|seat| self.is_live(seat)).copied();
+        let is_fenced = |seat: &Seat| self.disks.get(&seat.ordinal).is_some_and(|disk| disk.fenced);
+        let best = live().min_by_key(|seat| (is_fenced(seat), Some(*seat) == steps_down, Some(*seat) != self.leader));
+        self.leader = best.filter(|_| live().count() * 2 > self.voters().count());
+    }
+
+    fn move_pod(&mut self, ordinal: u32) {
+        let is_beyond = self.set.as_ref().is_some_and(|set| ordinal >= set.seen.replicas);
+        match self.pods.get_mut(&ordinal) {
+            Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
+            Some(pod) if is_beyond => pod.deleting = true,
+            Some(pod) if pod.state == PodState::Starting && !self.down.contains(&pod.uid) => {
+                pod.state = pod.image.as_deref().and_then(self.fate).unwrap_or(PodState::Running);
+                pod.never_ran = pod.state != PodState::Running;
+            }
+            Some(_) => {}
+            None => {
+                if self
+                    .claims
+                    .get(&ordinal)
+                    .is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
+                {
+                    self.claims.remove(&ordinal);
+                    self.disks.remove(&ordinal);
+                }
+                self.create_pod(ordinal);
+            }
+        }
+    }
+
+    fn create_pod(&mut self, ordinal: u32) {
+        let Some(set) = self.set.clone().filter(|set| ordinal < set.seen.replicas) else {
+            return;
+        };
+        if let Some(mut claim) = set.claim {
+            claim.metadata.name = Some(self.names.claim(self.names.shard(), ordinal));
+            self.claims.entry(ordinal).or_insert(claim);
+        }
+        match self.disks.get_mut(&ordinal) {
+            Some(disk) => disk.behind = 3,
+            None => drop(self.wipe(ordinal)),
+        }
+        self.serial += 1;
+        let pod = SeenPod {
+            uid: Some(self.serial.to_string()),
+            version: None,
+            created: Some(self.now),
+            deleting: false,
+            state: PodState::Starting,
+            never_ready: true,
+            never_ran: true,
+            address: None,
+            node: Some("node".to_owned()),
+            ready: false,
+            image: set.image,
+            labelled_primary: false,
+            spec_hash: set.hash,
+            config_maps: Vec::new(),
+        };
+        self.pods.insert(ordinal, pod);
+    }
+}

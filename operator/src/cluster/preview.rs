@@ -1,0 +1,113 @@
+//! `kvfleet-operator plan -f`: the steps that a manifest would cause.
+//!
+//! In: a manifest, and a user's client. Out: text. The API server checks and completes the manifest in a dry run, and the real plan then runs
+//! on a played copy of each shard. Absent: writes, and the admin ports: what is known of the members is what status says.
+
+mod copy;
+mod story;
+
+use kube::{
+    Api, Client, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use kvfleet_crds::KvCluster;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::shard::MOST_SHARDS;
+use crate::{
+    config::{Config, split_image},
+    error::Error,
+};
+
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+#[derive(Debug, thiserror::Error)]
+pub enum PreviewError {
+    #[error("the manifest is not valid YAML")]
+    Yaml(#[source] serde_yaml::Error),
+    #[error("the manifest has no KvCluster with a metadata.name: give the file that you would apply")]
+    NoCluster,
+    #[error(transparent)]
+    Operator(#[from] Error),
+}
+
+/// The steps for each KvCluster of the manifest. `namespace` is for those that name none.
+///
+/// # Errors
+/// [`PreviewError`], also for a manifest that the API server or the operator would refuse.
+pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<String, PreviewError> {
+    let mut lines = Vec::new();
+    for document in serde_yaml::Deserializer::from_str(manifest) {
+        let document = Value::deserialize(document).map_err(PreviewError::Yaml)?;
+        let text = |pointer| document.pointer(pointer).and_then(Value::as_str);
+        let (Some("KvCluster"), Some(name)) = (text("/kind"), text("/metadata/name")) else {
+            continue;
+        };
+        let namespace = text("/metadata/namespace").unwrap_or(namespace);
+        let (live, edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
+        let config = &with_repository(config, live.as_ref());
+        for shard in 0..edited.spec.shards.unsigned_abs().min(MOST_SHARDS) {
+            let mut world = Box::pin(copy::read(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
+            world.cluster = edited.clone().into();
+            lines.push(format!("KvCluster {namespace}/{name}, shard {shard}:"));
+            let steps = story::tell(world, config)?;
+            if steps.is_empty() {
+                lines.push("  no step: pods, volumes and members stay as they are".to_owned());
+            }
+            lines.extend((1..).zip(steps).map(|(number, step)| format!("  {number}. {step}")));
+        }
+    }
+    if lines.is_empty() {
+        Err(PreviewError::NoCluster)
+    } else {
+        Ok(lines.join("\n"))
+    }
+}
+
+/// The KvCluster as it is, and as it would be after `kubectl apply`. Where another tool has made it, the manifest is the whole spec.
+async fn dry_run(api: &Api<KvCluster>, name: &str, document: &Value) -> Result<(Option<KvCluster>, KvCluster), Error> {
+    let live = api
+        .get_opt(name)
+        .await
+        .map_err(Error::kubernetes(format!("read KvCluster {name}")))?;
+    let patch = live.as_ref().map_or_else(
+        || Patch::Apply(document.clone()),
+        |live| {
+            let applied = live
+                .annotations()
+                .get(LAST_APPLIED)
+                .and_then(|text| serde_json::from_str(text).ok());
+            let before: Value = applied.unwrap_or_else(|| json!(live));
+            let mut patch = json!({"spec": document.get("spec")});
+            remove_dropped(&mut patch, &json!({"spec": before.get("spec")}));
+            Patch::Merge(patch)
+        },
+    );
+    let edited = api
+        .patch(name, &PatchParams::apply("kvfleet-plan").dry_run().validation_strict(), &patch)
+        .await;
+    Ok((
+        live,
+        edited.map_err(Error::kubernetes(format!("check KvCluster {name} in a dry run")))?,
+    ))
+}
+
+/// Makes a merge patch remove the fields that only `before` has.
+fn remove_dropped(patch: &mut Value, before: &Value) {
+    if let (Value::Object(patch), Value::Object(before)) = (patch, before) {
+        for (name, before) in before {
+            remove_dropped(patch.entry(name).or_insert(Value::Null), before);
+        }
+    }
+}
+
+/// A cluster that names no repository shows the operator's by what it runs.
+fn with_repository(config: &Config, live: Option<&KvCluster>) -> Config {
+    let mut config = config.clone();
+    let live = live.filter(|live| live.spec.image.repository.is_none() && config.node_image_repository == Config::UNKNOWN);
+    if let Some(image) = live.and_then(|live| live.status.as_ref()?.shards.first()?.image.as_deref()) {
+        split_image(image).0.clone_into(&mut config.node_image_repository);
+    }
+    config
+}

@@ -1,0 +1,5 @@
+proves: a pod that is lost during a failed rollout returns on the last good template
+file: operator/src/cluster/plan/rollout.rs
+find: "(stuck(observed).is_some() || ("
+replace: "(hash.is_empty() || ("
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::played::model::rollouts::a_pod_that_is_lost"]

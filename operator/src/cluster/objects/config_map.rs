@@ -55,3 +55,25 @@ pub(super) fn build(validated: &Validated) -> ConfigMap {
         ..ConfigMap::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{
+        fixtures::{config, observed},
+        validate::validate,
+    };
+
+    /// After an upgrade of the operator a lost pod returns with this file and its old image, which ends at a key that it does not know. Leave
+    /// a new key out unless the spec sets it, or pass it as a variable.
+    #[test]
+    fn a_spec_that_asks_for_nothing_new_gives_a_file_that_the_previous_program_reads() {
+        let known = "clusterId shard dataDir listen healthListen metricsListen adminListen peerListen tlsDir tokenKeys heartbeatInterval \
+                     electionTimeout maxBatch compressAbove logFormat";
+        let built = build(&validate(&observed("{storage: {size: 1Gi}}"), &config()).unwrap());
+        let file: BTreeMap<String, serde_json::Value> = serde_json::from_str(&built.data.unwrap()[CONFIG_FILE]).unwrap();
+        for key in file.keys() {
+            assert!(known.split(' ').any(|known| known == key), "{key}");
+        }
+    }
+}

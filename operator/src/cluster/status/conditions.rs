@@ -98,11 +98,10 @@ impl Findings {
         // No member is ready without a leader. Who was missing before the election, still is.
         let elects = was_available.is_some() && !is_true(&observed.status, ConditionType::DEGRADED);
         let is_there = |member: &Member| member.report.as_ref().is_some_and(|report| report.state == MemberState::Member);
-        let restarts = |member: &Member| observed.restarting.as_ref() == Some(&member.pod);
+        let is_excused = |member: &Member| observed.restarting.as_ref() == Some(&member.pod) || fenced::takes_part(member);
         let missing = pairs().filter(|(seen, member)| {
             unreachable(seen).is_none()
-                && !restarts(seen)
-                && !fenced::takes_part(seen)
+                && !is_excused(seen)
                 && !(elects && is_there(seen))
                 && if member.voter {
                     !member.ready

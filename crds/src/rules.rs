@@ -10,7 +10,8 @@ pub(crate) type Rules = Vec<Rule>;
 
 /// What a Kubernetes quantity of bytes looks like here: digits, then at most one unit.
 /// `isQuantity` says which units there are: the API server estimates a rule's cost by the length of its pattern, and refuses a CRD above a budget.
-const QUANTITY: &str = r"^\d{1,18}([A-Zek](i|\d\d?)?)?$";
+/// `[A-k]` leaves out the units of fractions (m, n, u).
+const QUANTITY: &str = r"^\d{1,18}([A-k]\w?\d?)?$";
 
 /// What a duration looks like.
 const DURATION: &str = "^([0-9]+(ms|s|m|h))+$";

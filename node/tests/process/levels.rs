@@ -9,7 +9,7 @@ use crate::{
     member::{Member, eventually},
 };
 
-const WORDS: &str = "this data is of feature level 3, this program knows up to 1: run kvnode of a version that knows level 3";
+const WORDS: &str = "this data is of feature level 4, this program knows up to 1: run kvnode of a version that knows level 4";
 
 /// The level, as every member that is asked tells it.
 fn wait_level(cluster: &Cluster, level: u64) {
@@ -36,11 +36,11 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn a_program_that_knows_less_than_the_group_uses_refuses_its_data() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
-    wait_level(&cluster, 3);
+    wait_level(&cluster, 4);
     let report = cluster.admin(0, "GET", "/admin/members").json();
-    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 3}));
+    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 4}));
     let stats = cluster.admin(0, "GET", "/admin/stats").json();
-    assert!(stats["level"] == 3 && stats["supportedLevels"]["highest"] == 3, "{stats}");
+    assert!(stats["level"] == 4 && stats["supportedLevels"]["highest"] == 4, "{stats}");
 
     cluster.end(2);
     let before = rows(&cluster.data_dir(2));
@@ -84,6 +84,6 @@ fn a_level_that_the_program_does_not_know_cannot_be_pretended() {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
         let errors = member.errors();
-        assert!(errors.contains("must be a feature level between 1 and 3"), "{errors}");
+        assert!(errors.contains("must be a feature level between 1 and 4"), "{errors}");
     }
 }

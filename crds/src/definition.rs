@@ -46,7 +46,7 @@ pub fn files(page: fn(&[Value]) -> String) -> Result<Vec<(String, String)>, serd
         files.push((
             format!("charts/kvfleet/templates/crds/{name}.yaml"),
             format!(
-                "{{{{- if .Values.crds.install }}}}\n{note}{}{{{{- end }}}}\n",
+                "{{{{- if and .Values.crds.install .Values.createGlobalResources }}}}\n{note}{}{{{{- end }}}}\n",
                 for_the_chart(&definition)?
             ),
         ));
@@ -54,14 +54,11 @@ pub fn files(page: fn(&[Value]) -> String) -> Result<Vec<(String, String)>, serd
     Ok(files)
 }
 
-/// The definition as a template of the chart: upgraded with it, and kept when it is uninstalled, because the deletion of a
+/// The definition as a template of the chart: upgraded with it, and by default kept when it is uninstalled, because the deletion of a
 /// definition deletes every object of its kind.
 fn for_the_chart(definition: &Value) -> Result<String, serde_yaml::Error> {
-    let mut definition = definition.clone();
-    if let Some(metadata) = definition.pointer_mut("/metadata").and_then(Value::as_object_mut) {
-        metadata.insert("annotations".to_owned(), serde_json::json!({ "helm.sh/resource-policy": "keep" }));
-    }
-    serde_yaml::to_string(&definition)
+    let metadata = "\nmetadata:\n  {{- include \"kvfleet.definitionMetadata\" . | nindent 2 }}\n";
+    Ok(serde_yaml::to_string(definition)?.replacen("\nmetadata:\n", metadata, 1))
 }
 
 const SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema";

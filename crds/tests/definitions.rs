@@ -102,7 +102,7 @@ fn generated_files_are_up_to_date() {
         let braces = content.matches("{{").count();
         assert_eq!(
             braces,
-            if path.starts_with("charts/") { 2 } else { 0 },
+            if path.starts_with("charts/") { 3 } else { 0 },
             "{path}: braces that Helm would take for its own"
         );
     }

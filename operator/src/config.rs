@@ -30,6 +30,10 @@ pub struct Arguments {
 pub enum Command {
     /// Reconcile until stopped (the default).
     Run,
+    /// Fail unless the CustomResourceDefinitions have every field of this version.
+    CheckDefinitions,
+    /// Fail unless the definitions fit, both kinds can be read, and a replica is active. Takes the flags of `run`.
+    Check,
     /// Take the finalizer `kvfleet.dev/tenant-data` off every Tenant, and leave: for the removal of the operator.
     LiftFinalizers,
     /// Print the steps that applying a KvCluster would cause. Uses your kubeconfig, and changes nothing.

@@ -6,6 +6,7 @@
 
 #![allow(missing_docs, reason = "the parts of one program: a name that says it all needs no second word")]
 
+pub mod check;
 pub mod cluster;
 pub mod config;
 pub mod error;

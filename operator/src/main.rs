@@ -5,6 +5,7 @@ use std::io::Write as _;
 use anyhow::Context as _;
 use clap::Parser;
 use kvfleet_operator::{
+    check,
     cluster::preview::preview,
     config::{Arguments, Command, Config},
     lift_finalizers, logging, run,
@@ -46,6 +47,8 @@ async fn main() -> anyhow::Result<()> {
                 () = shutdown => anyhow::bail!("stopped before the plan was complete"),
             }
         }
+        Command::CheckDefinitions => check::definitions(&kubernetes.try_into()?, check::PATIENCE).await?,
+        Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::PATIENCE).await?,
         Command::LiftFinalizers => {
             let client = kube::Client::try_from(kubernetes)?;
             let lifted = tokio::select! {

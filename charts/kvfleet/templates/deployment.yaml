@@ -1,99 +1,76 @@
+{{- define "kvfleet.apart" -}}
+preferredDuringSchedulingIgnoredDuringExecution:
+- weight: 100
+  podAffinityTerm:
+    topologyKey: kubernetes.io/hostname
+    labelSelector:
+      matchLabels:
+        {{- include "kvfleet.selector" . | nindent 8 }}
+{{- end }}
+
+{{- $affinity := merge (deepCopy .Values.affinity) (dict "podAntiAffinity" (include "kvfleet.apart" . | fromYaml)) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "kvfleet.name" . }}
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
+  {{- include "kvfleet.named" (dict "root" . "annotations" .Values.deploymentAnnotations) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
+  revisionHistoryLimit: {{ .Values.revisionHistoryLimit }}
+  {{- with .Values.strategy }}
+  strategy:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "kvfleet.selector" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "kvfleet.selector" . | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with .Values.podAnnotations }}
+        {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-operator") | nindent 8 }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- merge (dict "kubectl.kubernetes.io/default-container" "operator") .Values.podAnnotations .Values.commonAnnotations | toYaml | nindent 8 }}
     spec:
-      serviceAccountName: {{ include "kvfleet.name" . }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
+      serviceAccountName: {{ include "kvfleet.account" . }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- include "kvfleet.pod" . | nindent 6 }}
+      {{- include "kvfleet.affinity" (dict "root" . "affinity" $affinity) | nindent 6 }}
+      topologySpreadConstraints:
+      {{- with .Values.topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- else }}
+      {{- /* Nodes are kept apart by affinity: the scheduler ignores all constraints on a node that lacks the key of one. */}}
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            {{- include "kvfleet.selector" . | nindent 12 }}
       {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      {{- if .Values.crds.check }}
+      # On older definitions the API server would drop what this operator records in status. The pods before this one go on meanwhile.
+      initContainers:
+      - name: check-definitions
+        args: [check-definitions]
+        {{- include "kvfleet.container" . | nindent 8 }}
       {{- end }}
-      securityContext:
-        {{- include "kvfleet.podSecurity" . | nindent 8 }}
       containers:
       - name: operator
-        image: {{ include "kvfleet.image" . | quote }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        env:
-        - name: POD_NAME
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.name
-        - name: KVFLEET_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: KVFLEET_SERVICE_ACCOUNT
-          valueFrom:
-            fieldRef:
-              fieldPath: spec.serviceAccountName
-        - name: KVFLEET_LEASE_NAME
-          value: {{ include "kvfleet.name" . }}
-        - name: KVFLEET_NODE_IMAGE
-          value: {{ include "kvfleet.nodeImage" . | quote }}
-        - name: KVFLEET_NODE_IMAGE_PULL_POLICY
-          value: {{ .Values.node.image.pullPolicy }}
-        {{- with .Values.watchNamespaces }}
-        - name: KVFLEET_WATCH_NAMESPACES
-          value: {{ join "," . | quote }}
+        {{- with .Values.extraArgs }}
+        args: {{ toJson . }}
         {{- end }}
-        - name: KVFLEET_HEALTH_LISTEN
-          value: 0.0.0.0:8081
-        - name: KVFLEET_LOG_LEVEL
-          value: {{ .Values.logLevel }}
-        - name: KVFLEET_LOG_FORMAT
-          value: {{ .Values.logFormat }}
+        {{- include "kvfleet.container" . | nindent 8 }}
         ports:
         - name: health
-          containerPort: 8081
+          containerPort: {{ .Values.health.port }}
+        - name: metrics
+          containerPort: {{ .Values.metrics.port }}
         livenessProbe:
           httpGet:
             path: /livez
             port: health
-          periodSeconds: 10
-          timeoutSeconds: 5
-          failureThreshold: 3
+          {{- toYaml .Values.livenessProbe | nindent 10 }}
         readinessProbe:
           httpGet:
             path: /readyz
             port: health
-          periodSeconds: 2
-          timeoutSeconds: 2
-        resources:
-          {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          {{- include "kvfleet.containerSecurity" . | nindent 10 }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+          {{- toYaml .Values.readinessProbe | nindent 10 }}

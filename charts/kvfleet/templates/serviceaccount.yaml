@@ -1,7 +1,8 @@
+{{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "kvfleet.name" . }}
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
+  name: {{ include "kvfleet.account" . }}
+  namespace: {{ include "kvfleet.namespace" . | quote }}
+  {{- include "kvfleet.metadata" (dict "root" . "annotations" .Values.serviceAccount.annotations) | nindent 2 }}
+{{- end }}

@@ -26,7 +26,12 @@ pub(super) async fn carry_out(data_dir: &DataDir, log: &Wal, views: &Views, itse
     });
     // The address at which the group reached it is known to work; the advertised one may be a default that was never used.
     let known = block_in_place(|| known_members(data_dir.path()));
-    let peer = known.iter().find(|member| member.name == itself.name).unwrap_or(itself).peer.clone();
+    let peer = known
+        .iter()
+        .find(|member| member.name == itself.name)
+        .unwrap_or(itself)
+        .peer
+        .clone();
     let itself = &MemberAddress { peer, ..itself.clone() };
     let forced = raft::force_single_voter(log, applied, itself, order.term).await;
     forced.map_err(|error| LifecycleError::Failed(format!("the rebuild cannot be written to the log: {error}")))?;

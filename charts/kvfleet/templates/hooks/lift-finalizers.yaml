@@ -1,126 +1,49 @@
-# When the operator is gone, no one would let go of a Tenant whose data was to be destroyed with it. So the last act of the release is to
-# lift these finalizers, with an account that can do nothing else. The data stays on its volumes.
-{{- $name := printf "%s-lift-finalizers" (include "kvfleet.name" .) }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-rules:
+{{- define "kvfleet.hookRules" -}}
 - apiGroups: [kvfleet.dev]
   resources: [tenants]
   verbs: [get, list, patch]
-{{- range .Values.watchNamespaces }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
+{{- end }}
+
+{{- if .Values.rbac.create }}
+{{- $name := printf "%s-lift-finalizers" (include "kvfleet.name" .) }}
+{{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $before := merge (dict "helm.sh/hook-weight" "-10") $hook }}
+# When the operator is gone, no one would let go of a Tenant whose data was to be destroyed with it. So the last act of the release is to
+# lift these finalizers, with an account that can do nothing else. The data stays on its volumes.
+apiVersion: v1
+kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  namespace: {{ . }}
-  labels:
-    {{- include "kvfleet.labels" $ | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-weight: "-5"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ $name }}
-subjects:
-- kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
-{{- else }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-weight: "-5"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ $name }}
-subjects:
-- kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  {{- include "kvfleet.named" (dict "root" . "suffix" "-lift-finalizers" "annotations" $before) | nindent 2 }}
+{{- range .Values.watchNamespaces | default (list "") }}
+{{ include "kvfleet.grant" (dict "root" $ "name" $name "account" $name "namespace" . "annotations" $before "rules" (include "kvfleet.hookRules" $)) }}
 {{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-weight: "0"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- include "kvfleet.named" (dict "root" . "suffix" "-lift-finalizers" "annotations" $hook) | nindent 2 }}
 spec:
   backoffLimit: 5
   activeDeadlineSeconds: 120
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: kvfleet-lift-finalizers
-        app.kubernetes.io/instance: {{ .Release.Name }}
+        {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-lift-finalizers") | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
+      {{- /* Volumes and variables may come from extraObjects, which are gone by now. Plain values stay: they may name a proxy. */}}
+      {{- $values := omit .Values "extraVolumes" "extraVolumeMounts" "extraEnv" }}
+      {{- range .Values.extraEnv }}
+      {{- if not .valueFrom }}
+      {{- $_ := set $values "extraEnv" (append ($values.extraEnv | default list) .) }}
       {{- end }}
-      securityContext:
-        {{- include "kvfleet.podSecurity" . | nindent 8 }}
+      {{- end }}
+      {{- $root := dict "Values" $values "Chart" .Chart "Release" .Release }}
+      {{- include "kvfleet.pod" $root | nindent 6 }}
+      {{- include "kvfleet.affinity" (dict "root" . "affinity" (pick .Values.affinity "nodeAffinity")) | nindent 6 }}
       containers:
       - name: lift-finalizers
-        image: {{ include "kvfleet.image" . | quote }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
         args: [lift-finalizers]
-        env:
-        {{- with .Values.watchNamespaces }}
-        - name: KVFLEET_WATCH_NAMESPACES
-          value: {{ join "," . | quote }}
-        {{- end }}
-        - name: KVFLEET_LOG_LEVEL
-          value: {{ .Values.logLevel }}
-        - name: KVFLEET_LOG_FORMAT
-          value: {{ .Values.logFormat }}
-        resources:
-          {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          {{- include "kvfleet.containerSecurity" . | nindent 10 }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "kvfleet.container" $root | nindent 8 }}
+{{- end }}

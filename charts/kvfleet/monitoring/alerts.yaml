@@ -1,0 +1,53 @@
+# Prometheus rules on the operator's metrics. The chart puts the name of the release's Lease in place of `kvfleet` in the first.
+groups:
+- name: kvfleet
+  rules:
+  - alert: KvfleetOperatorInactive
+    expr: absent(leader_election_master_status{job="kvfleet-operator", name="kvfleet"} == 1)
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: No kvfleet operator is active.
+      description: Clusters serve and fail over, but nothing is repaired and the other alerts are silent. Look at the operator's pods.
+  - alert: KvfleetOperatorLate
+    expr: kvfleet_operator_objects_late > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The operator is late for {{ $value }} objects of kind {{ $labels.kind }}.
+      description: Their status may be old. The operator's log names them.
+  - alert: KvfleetClusterUnavailable
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|NotFormed"}) == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} has no quorum.
+      description: Its condition Available says which members are missing.
+  - alert: KvfleetClusterUnreachable
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="Unknown"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The operator cannot ask the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
+      description: They may still serve. The condition Available says what is in the way.
+  - alert: KvfleetClusterDegraded
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
+      description: Its condition Degraded says what is wrong and what to change.
+  - alert: KvfleetTenantNotReady
+    expr: max by (namespace, name) (kvfleet_tenant_ready) == 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} is not ready.
+      description: Its condition Ready says why.
+  - alert: KvfleetTenantNearQuota
+    expr: max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
+    for: 15m
+    labels: {severity: info}
+    annotations:
+      summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
+      description: At the quota its writes are refused, unless it evicts. Raise quota.storage, or delete records.

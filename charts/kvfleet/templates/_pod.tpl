@@ -1,0 +1,91 @@
+{{/* What the pods of the operator, of the hook and of the test have in common. */}}
+
+{{/* Takes root and the pod's application label, which no value replaces. */}}
+{{- define "kvfleet.podLabels" -}}
+{{- $own := dict "app.kubernetes.io/name" .application "app.kubernetes.io/instance" .root.Release.Name -}}
+{{ merge $own .root.Values.podLabels .root.Values.commonLabels | toYaml }}
+{{- end }}
+
+{{- define "kvfleet.pod" -}}
+# A Service named kvfleet-metrics would otherwise set variables that begin like the operator's own.
+enableServiceLinks: false
+automountServiceAccountToken: true
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
+{{- with get $.Values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
+{{- with .Values.extraVolumes }}
+volumes:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Takes root and affinity. The architectures go into every term, because a node needs to match only one. */}}
+{{- define "kvfleet.affinity" -}}
+{{- $affinity := deepCopy .affinity -}}
+{{- with .root.Values.architectures -}}
+{{- $rule := dict "key" "kubernetes.io/arch" "operator" "In" "values" . -}}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+{{- $terms := dig "nodeAffinity" $required "nodeSelectorTerms" (list dict) $affinity -}}
+{{- range $terms -}}
+{{- $_ := set . "matchExpressions" (append (.matchExpressions | default list) $rule) -}}
+{{- end -}}
+{{- $affinity = merge $affinity (dict "nodeAffinity" (dict $required (dict "nodeSelectorTerms" $terms))) -}}
+{{- end -}}
+affinity: {{ toJson $affinity }}
+{{- end }}
+
+{{- define "kvfleet.container" -}}
+image: {{ include "kvfleet.image" (dict "root" . "image" .Values.image) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+resources:
+  {{- toYaml .Values.resources | nindent 2 }}
+securityContext:
+  {{- toYaml .Values.containerSecurityContext | nindent 2 }}
+{{- with .Values.extraVolumeMounts }}
+volumeMounts:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+env:
+{{- range $name, $field := dict "POD_NAME" "metadata.name" "KVFLEET_NAMESPACE" "metadata.namespace" "KVFLEET_SERVICE_ACCOUNT" "spec.serviceAccountName" }}
+- name: {{ $name }}
+  valueFrom:
+    fieldRef:
+      fieldPath: {{ $field }}
+{{- end }}
+{{- $settings := include "kvfleet.settings" . | fromYaml }}
+{{- /* Server-side apply refuses a name twice. */}}
+{{- range .Values.extraEnv }}
+{{- $_ := unset $settings .name }}
+{{- end }}
+{{- range $name, $value := $settings }}
+{{- if $value }}
+- name: {{ $name }}
+  value: {{ $value | quote }}
+{{- end }}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* The operator's settings. An empty one is left out. */}}
+{{- define "kvfleet.settings" -}}
+KVFLEET_LEASE_NAME: {{ include "kvfleet.name" . | quote }}
+KVFLEET_LEASE_DURATION: {{ .Values.leaderElection.leaseDuration | quote }}
+KVFLEET_NODE_IMAGE: {{ include "kvfleet.image" (dict "root" . "image" .Values.node.image) | quote }}
+KVFLEET_NODE_IMAGE_PULL_POLICY: {{ .Values.node.image.pullPolicy }}
+KVFLEET_NODE_IMAGE_PULL_SECRETS: "{{ range $index, $secret := .Values.node.imagePullSecrets }}{{ if $index }},{{ end }}{{ $secret.name }}{{ end }}"
+KVFLEET_NODE_IMAGE_ARCHITECTURES: {{ join "," .Values.architectures | quote }}
+KVFLEET_WATCH_NAMESPACES: {{ join "," .Values.watchNamespaces | quote }}
+KVFLEET_HEALTH_LISTEN: "[::]:{{ .Values.health.port }}"
+KVFLEET_METRICS_LISTEN: "[::]:{{ .Values.metrics.port }}"
+KVFLEET_TENANT_METRICS: {{ .Values.metrics.tenants | quote }}
+KVFLEET_MAX_CONCURRENT_RECONCILES: {{ .Values.maxConcurrentReconciles | quote }}
+KVFLEET_LOG_LEVEL: {{ .Values.logLevel }}
+KVFLEET_LOG_FORMAT: {{ .Values.logFormat }}
+{{- end }}

@@ -1,0 +1,48 @@
+{{- define "kvfleet.endpoint" -}}
+- port: metrics
+  interval: {{ .interval }}
+  # The label `namespace` of a series is that of its KvCluster or Tenant, not the operator's.
+  honorLabels: true
+{{- end }}
+
+{{- if .Values.podMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  {{- include "kvfleet.named" (dict "root" . "labels" .Values.podMonitor.labels) | nindent 2 }}
+spec:
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      {{- include "kvfleet.selector" . | nindent 6 }}
+  podMetricsEndpoints:
+  {{- include "kvfleet.endpoint" .Values.podMonitor | nindent 2 }}
+{{- else if .Values.serviceMonitor.enabled }}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "kvfleet.named" (dict "root" . "suffix" "-metrics") | nindent 2 }}
+spec:
+  clusterIP: None
+  # The metrics of an operator that is not ready say why.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "kvfleet.selector" . | nindent 4 }}
+  ports:
+  - name: metrics
+    port: {{ .Values.metrics.port }}
+    targetPort: metrics
+    appProtocol: http
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "kvfleet.named" (dict "root" . "labels" .Values.serviceMonitor.labels) | nindent 2 }}
+spec:
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      {{- include "kvfleet.selector" . | nindent 6 }}
+  endpoints:
+  {{- include "kvfleet.endpoint" .Values.serviceMonitor | nindent 2 }}
+{{- end }}

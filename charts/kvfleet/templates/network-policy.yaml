@@ -1,0 +1,35 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "kvfleet.named" (dict "root" .) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    matchExpressions:
+    - {key: app.kubernetes.io/name, operator: In, values: [kvfleet-operator, kvfleet-test]}
+  policyTypes: [Ingress, Egress]
+  # The kubelet's probes need no rule: a pod's own node always reaches it.
+  ingress:
+  - from: {{ .Values.networkPolicy.metricsFrom | default (list (dict "podSelector" dict)) | toJson }}
+    ports:
+    - port: {{ .Values.metrics.port }}
+  egress:
+  # The API server and DNS, which no selector finds in every Kubernetes cluster.
+  - ports:
+    {{- range .Values.networkPolicy.apiServerPorts }}
+    - port: {{ . }}
+    {{- end }}
+    {{- range list 53 5353 }}
+    - {port: {{ . }}, protocol: UDP}
+    - {port: {{ . }}, protocol: TCP}
+    {{- end }}
+  - to:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: kvnode
+    ports:
+    - port: 9443
+{{- end }}

@@ -1,0 +1,7 @@
+proves: an operator does not start on definitions that would drop what it records of a shard
+file: operator/src/check.rs
+find: |2-
+  own.get("items")
+replace: |2-
+  own.get("item")
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "check::"]

@@ -67,7 +67,7 @@ integration: ## the operator against a real Kubernetes API server, started for t
 	@PATH=$(KIND_CACHE)/tools:$$PATH dev/cluster/api-server run cargo test --locked --quiet -p kvfleet-operator --test '*'
 e2e: ## black-box tests on the kind cluster, with freshly built images
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_handover --test operator_restart --test uninstall -- --test-threads=4
+	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_handover --test operator_restart --test uninstall --test watch_namespaces -- --test-threads=4
 
 # The operator's program among played pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the choices of a run.
 FLEET := PATH=$(KIND_CACHE)/tools:$$PATH KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
@@ -107,11 +107,16 @@ test-faults: ## the whole proof with real processes: 100 histories, 100 frozen l
 
 # Two versions in one group: proof/upgrade-from names the program before. KVFLEET_SEED repeats a round.
 UPGRADE := cargo test --locked -p kvfleet-proof --test upgrade -- --nocapture --test-threads=1
-.PHONY: upgrade test-upgrade
+.PHONY: upgrade test-upgrade test-upgrade-cluster
 upgrade: ## the program before and this one mixed in one group, one round (about 90 s)
 	cargo build --locked --quiet -p kvfleet-node --bin kvnode
 	$(UPGRADE)
-test-upgrade: ## the same in 20 rounds of 2 min with both programs (about 70 min); ROUNDS=n SECONDS=n: others
+test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to this version and back, on kind, under load (3 min)
+	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load probe
+	@dev/images/build before
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
+	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test upgrade -- --nocapture
+test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade` (about 70 min); ROUNDS=n SECONDS=n: others
 	cargo build --locked --quiet --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
 

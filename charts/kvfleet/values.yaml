@@ -75,7 +75,7 @@ admissionPolicies:
   enabled: true
 
 leaderElection:
-  # How long after the active operator's last sign of life another takes over.
+  # How long after the active operator's last sign of life another takes over, from 2s to 300s.
   leaseDuration: 12s
 
 # How many objects of a kind are reconciled at once.

@@ -45,12 +45,19 @@ impl Report {
     }
 }
 
-/// Writes keys that begin with `prefix` from `workers` connections for so long, then reads back every one that was acknowledged. `started`
+/// Writes keys that begin with `prefix` from `workers` connections until `until`, then reads back every one that was acknowledged. `started`
 /// runs at the first acknowledgement.
 ///
 /// # Errors
 /// When the endpoint is no endpoint, or a key cannot be read back within a minute.
-pub async fn run(endpoint: &str, token: &str, prefix: &str, workers: u32, duration: Duration, started: impl FnOnce()) -> Result<Report> {
+pub async fn run(
+    endpoint: &str,
+    token: &str,
+    prefix: &str,
+    workers: u32,
+    until: impl Future<Output = ()>,
+    started: impl FnOnce(),
+) -> Result<Report> {
     let recorder = Recorder::default();
     let plan = Plan {
         members: &[0],
@@ -65,7 +72,7 @@ pub async fn run(endpoint: &str, token: &str, prefix: &str, workers: u32, durati
     let mut load = Load::start_with(connect, &plan, &Dice::new(dice::seed()), &recorder)?;
     load.more(1).await?;
     started();
-    tokio::time::sleep(duration).await;
+    until.await;
     let end = recorder.now();
     load.stop().await?;
 

@@ -112,6 +112,9 @@ impl Credentials {
     }
 }
 
+/// In place of seconds: the load goes on until [`RunningLoad::end`].
+pub const UNTIL_ENDED: u64 = 0;
+
 /// A load run that goes on in the pod.
 #[derive(Debug)]
 pub struct RunningLoad {
@@ -120,6 +123,11 @@ pub struct RunningLoad {
 }
 
 impl RunningLoad {
+    /// Ends a run of [`UNTIL_ENDED`].
+    pub fn end(&mut self) {
+        self.child.stdin = None;
+    }
+
     /// Waits until the run is over and everything is read back.
     ///
     /// # Errors
@@ -183,13 +191,14 @@ impl<'a> Probe<'a> {
     /// # Errors
     /// When it does not start.
     pub fn load(&self, credentials: &Credentials, prefix: &str, workers: u32, seconds: u64) -> Result<RunningLoad> {
+        let input = format!("--stdin={}", seconds == UNTIL_ENDED);
         let (workers, seconds) = (workers.to_string(), seconds.to_string());
-        let mut command = kubectl::command(&["--namespace", &self.namespace.name, "exec", "probe", "--"])?;
+        let mut command = kubectl::command(&["--namespace", &self.namespace.name, "exec", &input, "probe", "--"])?;
         command
             .args(["/usr/local/bin/kvprobe", "load", "--prefix", prefix])
             .args(["--endpoint", &credentials.endpoint, "--token", &credentials.token])
             .args(["--workers", &workers, "--seconds", &seconds]);
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut output = BufReader::new(child.stdout.take().context("kubectl has no standard output")?);
         let mut line = String::new();
         output.read_line(&mut line)?;

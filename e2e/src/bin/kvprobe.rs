@@ -56,7 +56,7 @@ enum Command {
         /// Writers side by side.
         #[arg(long, default_value_t = 8)]
         workers: u32,
-        /// Seconds.
+        /// Seconds. 0: until standard input ends.
         #[arg(long, default_value_t = 10)]
         seconds: u64,
     },
@@ -88,12 +88,18 @@ async fn main() -> Result<()> {
                 (None, Some(file)) => std::fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?,
                 (None, None) => anyhow::bail!("--token, KVPROBE_TOKEN or --token-file is required"),
             };
-            let duration = Duration::from_secs(seconds);
-            let report = load::run(&endpoint, &token, &prefix, workers, duration, || println!("started")).await?;
+            let report = load::run(&endpoint, &token, &prefix, workers, end(seconds), || println!("started")).await?;
             println!("{}", serde_json::to_string(&report)?);
         }
     }
     Ok(())
+}
+
+async fn end(seconds: u64) {
+    match seconds {
+        0 => drop(tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink())).await),
+        _ => tokio::time::sleep(Duration::from_secs(seconds)).await,
+    }
 }
 
 async fn http(method: &str, url: &str, headers: &[String], body: Option<String>, body_size: Option<usize>) -> Result<()> {

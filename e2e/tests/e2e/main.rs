@@ -7,6 +7,7 @@ mod deletion;
 mod failover;
 mod gitops;
 mod hibernation;
+mod fit;
 mod idle;
 mod keys;
 mod limits;

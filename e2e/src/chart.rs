@@ -1,0 +1,88 @@
+//! The release `kvfleet` of the test cluster, for the programs that change it.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use crate::{kubectl, namespace::PATIENCE, wait};
+
+/// The namespace of the release.
+pub const NAMESPACE: &str = "kvfleet-system";
+
+/// Installs this checkout's chart as `make install` does when it is dropped, also when the test fails.
+#[derive(Debug)]
+pub struct Restore;
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        if let Err(error) = script("dev/cluster/install", &["--force-conflicts"]) {
+            eprintln!("the release is not as it was: {error:#}");
+        }
+    }
+}
+
+/// Installs or upgrades to this checkout's chart and images, with more arguments of `helm`, and waits until no earlier operator runs.
+///
+/// # Errors
+/// When it does not become available.
+pub fn install(arguments: &[&str]) -> Result<()> {
+    // Other tests scale the Deployment, which makes kubectl a manager of its fields.
+    script("dev/cluster/install", &[&["--force-conflicts"], arguments].concat())?;
+    settled()
+}
+
+/// Runs `helm` in the release's namespace and gives its standard output.
+///
+/// # Errors
+/// When it fails, with all that it printed.
+pub fn helm(arguments: &[&str]) -> Result<String> {
+    run("helm", &[&["--namespace", NAMESPACE], arguments].concat())
+}
+
+/// Runs a script of the checkout.
+///
+/// # Errors
+/// When it fails, with all that it printed.
+pub fn script(path: &str, arguments: &[&str]) -> Result<String> {
+    run(&format!("{}/../{path}", env!("CARGO_MANIFEST_DIR")), arguments)
+}
+
+/// Waits until the pods of the revision before are gone: `helm --wait` returns while one of them may still be the active operator.
+///
+/// # Errors
+/// When the rollout does not end.
+pub fn settled() -> Result<()> {
+    kubectl::run(&[
+        "--namespace",
+        NAMESPACE,
+        "rollout",
+        "status",
+        "deployment/kvfleet",
+        "--timeout=120s",
+    ])?;
+    wait::until_true("the earlier operator is gone", PATIENCE, || {
+        let pods = kubectl::json(&[
+            "--namespace",
+            NAMESPACE,
+            "get",
+            "pods",
+            "-l",
+            "app.kubernetes.io/name=kvfleet-operator",
+        ])?;
+        let mut pods = pods.get("items").and_then(Value::as_array).into_iter().flatten();
+        Ok(pods.all(|pod| pod.pointer("/metadata/deletionTimestamp").is_none()))
+    })
+    .map(drop)
+}
+
+fn run(program: &str, arguments: &[&str]) -> Result<String> {
+    let output = Command::new(program)
+        .args(arguments)
+        .env("KUBECONFIG", kubectl::kubeconfig()?)
+        .output();
+    let output = output.with_context(|| format!("{program} cannot be started"))?;
+    let [out, error] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(output.status.success(), "{program} {}: {out}{error}", arguments.join(" "));
+    Ok(out.into_owned())
+}

@@ -1,0 +1,34 @@
+//! An operator with Roles only does its work. Alone in its file, because it takes the operator from all other namespaces.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
+
+use anyhow::Result;
+use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, probe};
+
+#[test]
+fn roles_in_one_namespace_are_enough() -> Result<()> {
+    let (watched, other) = (Namespace::new("watched")?, Namespace::new("unwatched")?);
+    let _restore = chart::Restore;
+    chart::install(&["--set", &format!("watchNamespaces={{{}}}", watched.name)])?;
+    let its_own = "--selector=app.kubernetes.io/name=kvfleet-operator";
+    assert_eq!(
+        kubectl::run(&["get", "clusterroles,clusterrolebindings", its_own, "-o", "name"])?,
+        ""
+    );
+    let account = format!("--as=system:serviceaccount:{}:kvfleet", chart::NAMESPACE);
+    for kind in ["secrets", "pods", "kvclusters"] {
+        watched.kubectl(&["get", kind, &account])?;
+        let refusal = other.kubectl(&["get", kind, &account]).unwrap_err().to_string();
+        assert!(refusal.contains("Forbidden"), "{refusal}");
+    }
+
+    other.apply(&manifest::cluster("ignored", 1))?;
+    let (probe, acme) = probe::store(&watched, "roles", 3, "")?;
+    assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
+    assert_eq!(other.kubectl(&["get", "statefulsets", "-o", "name"])?, "");
+    other.kubectl(&["delete", "kvcluster/ignored"])?;
+
+    let tested = chart::helm(&["test", "kvfleet", "--logs", "--timeout=90s"])?;
+    assert!(tested.contains("an operator is active"), "{tested}");
+    kubectl::run(&["--namespace", chart::NAMESPACE, "delete", "pod/kvfleet-test"])?;
+    Ok(())
+}

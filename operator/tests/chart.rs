@@ -1,0 +1,266 @@
+//! The chart under the real `helm`, against a real API server: its values, and the life of the definitions.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
+
+#[path = "support/place.rs"]
+mod place;
+
+use std::{process::Command, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use clap::{CommandFactory, Parser};
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DynamicObject, Patch, PatchParams},
+    core::GroupVersionKind,
+};
+use kvfleet_crds::{KvCluster, cluster::Spread};
+use kvfleet_operator::{
+    check,
+    config::{Arguments, Config},
+};
+use place::{PATIENCE, Place};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
+const EVERYTHING: &str = concat!("--values=", env!("CARGO_MANIFEST_DIR"), "/tests/chart/everything.yaml");
+/// Every [`Place`] applies the definitions, and one test takes them back to an older version.
+static DEFINITIONS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
+fn helm(namespace: &str, arguments: &[&str]) -> Result<String> {
+    let kubeconfig = std::env::var("KVFLEET_TEST_KUBECONFIG").context("run `make integration`")?;
+    let output = Command::new("helm")
+        .args(["--kubeconfig", &kubeconfig, "--namespace", namespace])
+        .args(arguments)
+        .output();
+    let output = output.context("helm is not on PATH: run `make integration`")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn render(values: &[&str]) -> Result<Vec<DynamicObject>> {
+    let text = helm("release", &[&["template", "rendered", CHART], values].concat())?;
+    let documents = serde_yaml::Deserializer::from_str(&text).map(Option::<DynamicObject>::deserialize);
+    Ok(documents.filter_map(Result::transpose).collect::<Result<_, _>>()?)
+}
+
+fn kind(object: &DynamicObject) -> &str {
+    &object.types.as_ref().unwrap().kind
+}
+
+#[tokio::test]
+async fn the_api_server_takes_whatever_the_values_make() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    let place = Place::new("chart").await?;
+    let here = format!("--set=namespaceOverride={}", place.namespace);
+    let watching = format!("--set=watchNamespaces={{{}}},podMonitor.enabled=true", place.namespace);
+    for values in ["--set=replicas=2", EVERYTHING, &watching] {
+        for object in render(&[&here, values])? {
+            let what = format!("{} {} with {values}", kind(&object), object.name_any());
+            let has_common = object.labels().contains_key("team") && object.annotations().contains_key("owner");
+            ensure!(has_common == (values == EVERYTHING), "common labels and annotations of {what}");
+            let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(object.types.as_ref().unwrap())?);
+            if resource.group == "monitoring.coreos.com" {
+                continue;
+            }
+            let api: Api<DynamicObject> = match object.namespace() {
+                Some(namespace) => Api::namespaced_with(place.client.clone(), &namespace, &resource),
+                None => Api::all_with(place.client.clone(), &resource),
+            };
+            let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
+            // A pod is admitted only when its account exists.
+            parameters.dry_run = kind(&object) != "ServiceAccount";
+            api.patch(&object.name_any(), &parameters, &Patch::Apply(&object))
+                .await
+                .context(what)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_operator_understands_what_the_chart_tells_it() -> Result<()> {
+    let objects = render(&[EVERYTHING, "--set=watchNamespaces={a,b}"])?;
+    let pod = &objects.iter().find(|object| kind(object) == "Deployment").unwrap().data["spec"]["template"]["spec"];
+    let command = Arguments::command();
+    let flags = pod["containers"][0]["env"].as_array().unwrap().iter().map(|variable| {
+        let name = variable["name"].as_str().unwrap();
+        let flag = command
+            .get_arguments()
+            .find(|flag| flag.get_env().is_some_and(|known| known == name));
+        format!(
+            "--{}={}",
+            flag.expect(name).get_long().unwrap(),
+            variable["value"].as_str().unwrap_or("of-the-pod")
+        )
+    });
+    let arguments = Arguments::try_parse_from(["kvfleet-operator".to_owned()].into_iter().chain(flags))?;
+    let config = Config::new(arguments.common, arguments.run)?;
+    assert_eq!(config.node_image_repository, "example.org:5000/team/kvnode");
+    assert_eq!(config.node_image_pull_secrets, ["one", "two"]);
+    assert_eq!(config.watch_namespaces, ["a", "b"]);
+    assert_eq!(
+        (config.tenant_metrics, config.metrics_listen.port(), config.lease_duration.as_secs()),
+        (false, 9080, 20)
+    );
+    let image = pod["containers"][0]["image"].as_str().unwrap();
+    assert!(image.starts_with("example.org:5000/kvfleet-operator:1.0@sha256:"), "{image}");
+    let nodes = &pod["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
+    assert_eq!(nodes[0]["matchExpressions"][1]["values"], json!(config.node_image_architectures));
+    Ok(())
+}
+
+#[test]
+fn what_is_switched_off_is_not_made() -> Result<()> {
+    for (values, absent) in [
+        ("watchNamespaces={a}", "ClusterRole"),
+        ("rbac.create=false", "Role"),
+        ("admissionPolicies.enabled=false", "AdmissionPolicy"),
+        ("replicas=1", "PodDisruptionBudget"),
+    ] {
+        assert!(
+            !render(&["--set", values])?.iter().any(|object| kind(object).contains(absent)),
+            "{values}"
+        );
+    }
+    for object in render(&["--set=watchNamespaces={a},createGlobalResources=false,admissionPolicies.enabled=false"])? {
+        assert!(object.namespace().is_some(), "{} {}", kind(&object), object.name_any());
+    }
+    let is_kept = |object: &DynamicObject| object.annotations().contains_key("helm.sh/resource-policy");
+    assert!(!render(&["--set=crds.keep=false"])?.iter().any(is_kept));
+    Ok(())
+}
+
+#[test]
+fn a_wrong_value_is_named() {
+    for (values, words) in [
+        ("replica=2", "replica"),
+        ("metrics.tenant=false", "tenant"),
+        ("image.digest=abc", "digest"),
+        ("createGlobalResources=false", "watchNamespaces"),
+        ("serviceAccount.create=false", "serviceAccount.name"),
+        ("metrics.port=8081", "health.port"),
+        ("podMonitor.enabled=true,serviceMonitor.enabled=true", "choose one"),
+    ] {
+        let refusal = render(&["--set", values]).unwrap_err().to_string();
+        assert!(refusal.contains(words), "{values}: {refusal}");
+    }
+}
+
+/// A right to write that is added without a policy fails here. What each policy lets through is tested in `policies.rs`.
+#[test]
+fn every_right_to_write_meets_a_policy() -> Result<()> {
+    // Its own kinds' status, its Lease in its own namespace, and events, which nothing acts on.
+    let harmless = [
+        "kvclusters/status",
+        "kvclusters/finalizers",
+        "tenants/status",
+        "tenants/finalizers",
+        "leases",
+        "events",
+    ];
+    let objects = render(&["--no-hooks", "--set=rbac.aggregateClusterRoles=false,serviceAccount.name=bounded"])?;
+    let each = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let specs = objects.iter().map(|object| &object.data["spec"]);
+    let policies = specs.filter(|spec| {
+        spec["matchConditions"]
+            .to_string()
+            .contains("system:serviceaccount:release:bounded")
+    });
+    let bounds: Vec<Value> = policies.flat_map(|spec| each(&spec["matchConstraints"]["resourceRules"])).collect();
+    let mut checked = 0;
+    for rule in objects.iter().flat_map(|object| each(&object.data["rules"])) {
+        for verb in each(&rule["verbs"]) {
+            let operation = match verb.as_str().unwrap() {
+                "get" | "list" | "watch" | "bind" => continue,
+                "patch" => json!("UPDATE"),
+                verb => json!(verb.to_uppercase()),
+            };
+            for resource in each(&rule["resources"]) {
+                let covers =
+                    |bound: &Value| each(&bound["resources"]).contains(&resource) && each(&bound["operations"]).contains(&operation);
+                assert!(
+                    harmless.contains(&resource.as_str().unwrap()) || bounds.iter().any(covers),
+                    "{verb} {resource}"
+                );
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 30, "only {checked} rights were seen");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_test_of_the_chart_passes_only_while_an_operator_is_active() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    let place = Place::new("check").await?;
+    let operator = place.operate();
+    check::installation(&place.client, &place.config(), PATIENCE).await?;
+    operator.stop().await?;
+    let brief = Config {
+        lease_duration: Duration::from_secs(2),
+        ..place.config()
+    };
+    let refusal = check::installation(&place.client, &brief, Duration::ZERO).await.unwrap_err();
+    ensure!(refusal.to_string().contains("no operator renews"), "{refusal}");
+    Ok(())
+}
+
+/// The steps of docs/operations/definitions.md.
+#[tokio::test]
+async fn definitions_are_upgraded_rolled_back_and_taken_over() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    let place = Place::new("definitions").await?;
+    let source = tempfile::tempdir()?;
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../dev/source-before");
+    ensure!(Command::new(script).arg(source.path()).arg("charts").status()?.success());
+    let before = format!("{}/charts/kvfleet", source.path().display());
+    let watching = format!("--set=watchNamespaces={{{}}}", place.namespace);
+    // No kubelet would run the hook.
+    let helm = |arguments: &[&str]| helm(&place.namespace, &[arguments, &["--no-hooks"]].concat());
+    let are_older = async || {
+        let found_out = async {
+            loop {
+                if let Err(refusal) = check::definitions(&place.client, Duration::ZERO).await {
+                    return refusal.to_string();
+                }
+            }
+        };
+        let refusal = tokio::time::timeout(PATIENCE, found_out).await.context("older definitions pass")?;
+        ensure!(refusal.contains("older than this operator"), "{refusal}");
+        Ok(())
+    };
+    let is_whole = async || {
+        check::definitions(&place.client, PATIENCE).await?;
+        ensure!(place.api::<KvCluster>().get("prod").await?.spec.spread == Spread::Required);
+        Ok(())
+    };
+
+    // From definitions that were applied without Helm.
+    helm(&["install", "first", &before, &watching, "--take-ownership", "--force-conflicts"])?;
+    are_older().await?;
+    place.create_cluster(json!({})).await?;
+    helm(&["upgrade", "first", CHART, "--reset-then-reuse-values"])?;
+    check::definitions(&place.client, PATIENCE).await?;
+    place.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
+
+    // A rollback hides the newer fields. They are still stored, until the object is next written.
+    helm(&["rollback", "first"])?;
+    are_older().await?;
+    helm(&["upgrade", "first", CHART, "--reset-then-reuse-values"])?;
+    is_whole().await?;
+
+    // The way back that keeps them.
+    helm(&["upgrade", "first", &before, &watching, "--set=crds.install=false"])?;
+    place.edit::<KvCluster>("prod", json!({ "spec": { "replicas": 5 } })).await?;
+    is_whole().await?;
+
+    helm(&["uninstall", "first"])?;
+    let refusal = helm(&["install", "second", CHART, &watching]).unwrap_err().to_string();
+    ensure!(refusal.contains("invalid ownership metadata"), "{refusal}");
+    helm(&["install", "second", CHART, &watching, "--take-ownership"])?;
+    helm(&["uninstall", "second"])?;
+    is_whole().await
+}

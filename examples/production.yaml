@@ -18,14 +18,8 @@ spec:
       memory: 1Gi
     limits:
       memory: 2Gi
-  topologySpreadConstraints:
-  - maxSkew: 1
-    topologyKey: topology.kubernetes.io/zone
-    whenUnsatisfiable: ScheduleAnyway
-    labelSelector:
-      matchLabels:
-        app.kubernetes.io/name: kvnode
-        app.kubernetes.io/instance: prod
+  # Never two members on one node. Zones are used where there are any.
+  spread: Required
   tolerations:
   - key: dedicated
     operator: Equal

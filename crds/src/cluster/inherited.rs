@@ -22,11 +22,7 @@ pub struct InheritedMetadata {
 
     /// Annotations. `podAnnotations` and `service.annotations` take precedence. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = rules::rule(
-        "self.all(key, !key.startsWith('kvfleet.dev/') && !key.startsWith('pv.kubernetes.io/') \
-         && !key.startsWith('volume.kubernetes.io/') && !key.startsWith('volume.beta.kubernetes.io/'))",
-        "inheritedMetadata.annotations may not set the annotations of kvfleet.dev/ or of Kubernetes' volumes: choose another prefix",
-    )))]
+    #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = annotation_rules()))]
     pub annotations: BTreeMap<String, String>,
 }
 
@@ -35,12 +31,29 @@ pub(super) fn label_value() -> serde_json::Value {
 }
 
 pub(super) fn label_rules(field: &str) -> Rules {
-    rules::rule(
+    let unreserved = rules::rule(
         "self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', \
          'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))",
         &format!(
             "{field} may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: \
              objects are found by them, so choose other keys"
         ),
+    );
+    [well_formed(field), unreserved].concat()
+}
+
+fn annotation_rules() -> Rules {
+    let unreserved = rules::rule(
+        "self.all(key, !key.matches('^(kvfleet[.]dev|(pv|volume|volume[.]beta)[.]kubernetes[.]io)/'))",
+        "inheritedMetadata.annotations may not set the annotations of kvfleet.dev/ or of Kubernetes' volumes: choose another prefix",
+    );
+    [well_formed("inheritedMetadata.annotations"), unreserved].concat()
+}
+
+/// With one malformed key the API server would refuse every object of the cluster.
+fn well_formed(field: &str) -> Rules {
+    rules::rule(
+        "self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))",
+        &format!("{field} has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`"),
     )
 }

@@ -12,6 +12,7 @@ use crate::{
     runtime::{
         apply::{apply as apply_object, difference},
         context::Context,
+        key::key,
     },
 };
 
@@ -51,8 +52,12 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
 /// # Errors
 /// The first refusal.
 pub async fn publish(context: &Context, objects: &Objects) -> Result<(), Error> {
+    let guarded = match &objects.network_policy {
+        Some(policy) => apply_object(context, policy.clone()).await,
+        None => Ok(()),
+    };
     apply_object(context, objects.client_service.clone()).await?;
-    apply_object(context, objects.primary_service.clone()).await
+    apply_object(context, objects.primary_service.clone()).await.and(guarded)
 }
 
 /// The objects that are not as wanted, each as `Kind name`. Nothing is written.

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::{
     api::{
-        apps::v1::StatefulSet,
         core::v1::{PersistentVolumeClaim, Pod, Secret, ServiceAccount},
         networking::v1::NetworkPolicy,
     },
@@ -98,10 +97,9 @@ impl Pass<'_> {
         let set = context
             .caches
             .stateful_set(&(validated.namespace.clone(), validated.names.stateful_set(observed.shard)));
-        let Some(set) = set.filter(|set| is_owned(&set.metadata, validated)) else {
+        if !set.is_some_and(|set| is_owned(&set.metadata, validated)) {
             return Ok(());
-        };
-        self.stamp::<StatefulSet>(&set.metadata, inherited).await?;
+        }
         for pod in context.caches.pods(&observed.key()) {
             if observed
                 .members

@@ -4,6 +4,10 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+#[path = "policies/escalation.rs"]
+mod escalation;
+#[path = "policies/options.rs"]
+mod options;
 #[path = "support/place.rs"]
 mod place;
 
@@ -64,6 +68,15 @@ async fn install(place: &Place, release: &str) -> Result<()> {
     Ok(())
 }
 
+/// Installs a release for the place. Gives its name, and the way to the API server as its account.
+async fn release(place: &Place) -> Result<(String, kube::Config)> {
+    let release = format!("kvfleet-{}", place.namespace.rsplit('-').next().unwrap());
+    install(place, &release).await?;
+    let mut kubernetes = place.kubernetes.clone();
+    kubernetes.auth_info.impersonate = Some(format!("system:serviceaccount:{}:{release}", place.namespace));
+    Ok((release, kubernetes))
+}
+
 /// A policy refuses the request. All are dry runs, which pass admission and change nothing, so they may be repeated: a policy that was just
 /// made is in force a moment later.
 async fn refused<T, F>(what: &str, request: impl Fn() -> F) -> Result<()>
@@ -96,6 +109,7 @@ fn owned(name: &str, cluster: &KvCluster, spec: Value) -> Value {
 fn pod_spec() -> Value {
     json!({
         "automountServiceAccountToken": false,
+        "securityContext": { "runAsNonRoot": true },
         "containers": [{ "name": "kvnode", "image": "example.org/kvnode:1", "securityContext": { "allowPrivilegeEscalation": false } }],
     })
 }
@@ -115,10 +129,7 @@ fn of<K: serde::de::DeserializeOwned>(object: Value) -> K {
 #[tokio::test]
 async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     let place = Place::new("policies").await?;
-    let release = format!("kvfleet-{}", place.namespace.rsplit('-').next().unwrap());
-    install(&place, &release).await?;
-    let mut kubernetes = place.kubernetes.clone();
-    kubernetes.auth_info.impersonate = Some(format!("system:serviceaccount:{}:{release}", place.namespace));
+    let (release, kubernetes) = release(&place).await?;
     let account = Client::try_from(kubernetes.clone())?;
     let all: ClusterRoleBinding = of(json!({
         "metadata": { "name": format!("{release}-test") },
@@ -178,7 +189,7 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     for change in [
         json!({ "labels": { "app.kubernetes.io/instance": "x" } }),
         json!({ "labels": { "app.kubernetes.io/instance": null } }),
-        json!({ "annotations": { "a": "b" } }),
+        json!({ "annotations": { "kvfleet.dev/spec-hash": "b" } }),
         json!({ "finalizers": ["example.org/stay"] }),
     ] {
         let patch = Patch::Merge(json!({ "metadata": change }));

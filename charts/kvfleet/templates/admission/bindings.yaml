@@ -1,13 +1,9 @@
-{{- if not .Values.watchNamespaces }}
-# The operator may create RoleBindings. These policies bound what it can do with that: its account writes nothing but the two bindings
-# of its own account to kvfleet-namespace, and each of them only where its reason is: a KvCluster, or a Tenant.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" . }}-bindings
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
+{{- if and .Values.admissionPolicies.enabled (not .Values.watchNamespaces) }}
+{{- /*
+The operator may create RoleBindings. These policies bound what it can do with that: its account writes nothing but the two bindings
+of its own account to kvfleet-namespace, and each of them only where its reason is: a KvCluster, or a Tenant.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" "bindings") }}
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
@@ -31,29 +27,15 @@ spec:
   - expression: >-
       request.resource.resource != 'rolebindings' || (has(variables.binding.subjects) && size(variables.binding.subjects) == 1 &&
       variables.binding.subjects.all(subject, subject.kind == 'ServiceAccount'
-      && subject.name == {{ include "kvfleet.name" . | squote }} && subject.namespace == {{ .Release.Namespace | squote }}))
+      && subject.name == {{ include "kvfleet.account" . | squote }} && subject.namespace == {{ include "kvfleet.namespace" . | squote }}))
     message: the operator of kvfleet may bind no account but its own
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-bindings
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" . }}-bindings
-  validationActions: [Deny]
 {{- range $binding, $kind := dict "kvfleet-clusters" "KvCluster" "kvfleet-tenants" "Tenant" }}
----
-# Selected by name and not by a condition on the account: the API server looks for the parameter before it evaluates conditions, and
-# would refuse everyone's bindings. Deletion is not matched, so that a namespace can go.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" $ }}-bindings-{{ $kind | lower }}
-  labels:
-    {{- include "kvfleet.labels" $ | nindent 4 }}
-spec:
+
+{{- /*
+Selected by name and not by a condition on the account: the API server looks for the parameter before it evaluates conditions, and
+would refuse everyone's bindings. Deletion is not matched, so that a namespace can go.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" (print "bindings-" (lower $kind)) "notFound" "Deny") }}
   failurePolicy: Fail
   paramKind:
     apiVersion: kvfleet.dev/v1alpha1
@@ -68,18 +50,5 @@ spec:
   validations:
   - expression: params.metadata.namespace == object.metadata.namespace
     message: the RoleBinding {{ $binding }} belongs only in a namespace that holds a {{ $kind }}
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" $ }}-bindings-{{ $kind | lower }}
-  labels:
-    {{- include "kvfleet.labels" $ | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" $ }}-bindings-{{ $kind | lower }}
-  paramRef:
-    selector: {}
-    parameterNotFoundAction: Deny
-  validationActions: [Deny]
 {{- end }}
 {{- end }}

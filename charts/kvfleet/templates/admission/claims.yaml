@@ -1,11 +1,8 @@
-# The operator marks, expands and deletes the volume claims of members, and no others: a copy with the same labels has another name.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" . }}-claims
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
+{{- if .Values.admissionPolicies.enabled }}
+{{- /*
+The operator marks, expands and deletes the volume claims of members, and no others: a copy with the same labels has another name.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" "claims") }}
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
@@ -27,31 +24,27 @@ spec:
       && object.spec.?storageClassName == oldObject.spec.?storageClassName
       && object.spec.?volumeAttributesClassName == oldObject.spec.?volumeAttributesClassName)
     message: the operator of kvfleet may change nothing that a volume claim asks for but its size
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-claims
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" . }}-claims
-  validationActions: [Deny]
----
-# `spec.deletionProtection` covers the members' claims. The operator is exempt: it deletes one only while a majority has the data without it.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" . }}-claim-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
+  - expression: >-
+      request.operation != 'UPDATE' ||
+      {{- include "kvfleet.keepsIdentity" . | nindent 6 }}
+    message: the operator of kvfleet may not change the labels that say whose a volume claim is
+
+{{- /*
+`spec.deletionProtection` covers the members' claims. The operator is exempt: it deletes one only while a majority has the data without it.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" "claim-deletion" "notFound" "Allow") }}
   # Retained claims must remain deletable after the CRD is gone.
   failurePolicy: Ignore
   paramKind:
     apiVersion: kvfleet.dev/v1alpha1
     kind: KvCluster
   matchConstraints:
+    {{- with .Values.watchNamespaces }}
+    # Elsewhere the operator of another release is the one that is exempt.
+    namespaceSelector:
+      matchExpressions:
+      - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+    {{- end }}
     objectSelector:
       matchExpressions:
       - {key: kvfleet.dev/cluster-id, operator: Exists}
@@ -70,16 +63,4 @@ spec:
     messageExpression: >-
       'the volume claim ' + oldObject.metadata.name + ' holds data of the KvCluster ' + params.metadata.name
       + ', which is protected: set its spec.deletionProtection to false before you delete the claim'
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-claim-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" . }}-claim-deletion
-  paramRef:
-    selector: {}
-    parameterNotFoundAction: Allow
-  validationActions: [Deny]
+{{- end }}

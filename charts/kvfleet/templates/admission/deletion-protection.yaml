@@ -1,12 +1,9 @@
-# `spec.deletionProtection` of a KvCluster. The second policy is for its namespace, whose deletion would take the KvCluster and, with the
-# claims, the data.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" . }}-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
+{{- if and .Values.admissionPolicies.enabled .Values.createGlobalResources }}
+{{- /*
+`spec.deletionProtection` of a KvCluster. The second policy is for its namespace, whose deletion would take the KvCluster and, with the
+claims, the data.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" "deletion") }}
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
@@ -18,24 +15,8 @@ spec:
   - expression: "!has(oldObject.spec.deletionProtection) || !oldObject.spec.deletionProtection"
     messageExpression: >-
       'KvCluster ' + oldObject.metadata.name + ' is protected: set spec.deletionProtection to false before you delete it'
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" . }}-deletion
-  validationActions: [Deny]
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "kvfleet.name" . }}-namespace-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
+
+{{ include "kvfleet.policy" (dict "root" $ "name" "namespace-deletion" "notFound" "Allow") }}
   # A fault of this policy must not keep anyone from deleting namespaces that have nothing to do with kvfleet.
   failurePolicy: Ignore
   paramKind:
@@ -52,16 +33,4 @@ spec:
     messageExpression: >-
       'namespace ' + request.name + ' holds the KvCluster ' + params.metadata.name
       + ', which is protected: set its spec.deletionProtection to false before you delete the namespace'
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "kvfleet.name" . }}-namespace-deletion
-  labels:
-    {{- include "kvfleet.labels" . | nindent 4 }}
-spec:
-  policyName: {{ include "kvfleet.name" . }}-namespace-deletion
-  paramRef:
-    selector: {}
-    parameterNotFoundAction: Allow
-  validationActions: [Deny]
+{{- end }}

@@ -1,0 +1,69 @@
+{{- if .Values.admissionPolicies.enabled }}
+{{- /* Of a member's pod the operator changes labels and annotations, and it deletes one that is to be made again. */}}
+{{ include "kvfleet.bound" (dict "root" . "name" "pods" "resources" (dict "" (list "pods"))) }}
+  validations:
+  - expression: >-
+      request.operation != 'CREATE' && oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'kvfleet-operator'
+      && oldObject.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvnode'
+    message: the operator of kvfleet may make no pod, and change and delete none but members
+  - expression: >-
+      request.operation != 'UPDATE' || (object.spec == oldObject.spec
+      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      && object.metadata.?annotations[?'kvfleet.dev/spec-hash'] == oldObject.metadata.?annotations[?'kvfleet.dev/spec-hash'] &&
+      {{- include "kvfleet.keepsIdentity" . | nindent 6 }})
+    message: the operator of kvfleet may change nothing of a pod but labels and annotations, and not those that say what it is
+
+{{- /* An eviction shows the policy nothing of the pod but its name. */}}
+{{ include "kvfleet.bound" (dict "root" . "name" "evictions" "resources" (dict "" (list "pods/eviction"))) }}
+  validations:
+  - expression: request.name.matches('-s[0-9]+-[0-9]$')
+    message: the operator of kvfleet may evict no pod but members
+
+{{- /* The pods that it starts, through a StatefulSet. */}}
+{{ include "kvfleet.bound" (dict "root" . "name" "templates" "resources" (dict "apps" (list "statefulsets"))) }}
+  - name: written
+    expression: request.operation != 'DELETE'
+  variables:
+  - name: pod
+    expression: object.spec.template.spec
+  validations:
+  - expression: >-
+      !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false) && !variables.pod.?hostIPC.orValue(false)
+      && variables.pod.containers.all(container, container.?ports.orValue([]).all(port, !has(port.hostPort)))
+    message: the operator of kvfleet may start no pod with a part of its node
+  # A projected volume holds a token too.
+  - expression: >-
+      !variables.pod.?automountServiceAccountToken.orValue(true)
+      && variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir))
+      && object.spec.?volumeClaimTemplates.orValue([]).all(claim, claim.metadata.name == 'data' && object.metadata.name.matches('-s[0-9]+$')
+      && !has(claim.spec.volumeName) && !has(claim.spec.dataSource) && !has(claim.spec.dataSourceRef))
+    message: the operator of kvfleet may start no pod with the token of an account, or with a volume that is not a member's
+  - expression: >-
+      !has(variables.pod.initContainers) && variables.pod.?securityContext.?runAsNonRoot.orValue(false)
+      && variables.pod.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
+      && container.?securityContext.?runAsNonRoot.orValue(true) && size(container.?securityContext.?capabilities.?add.orValue([])) == 0)
+    message: the operator of kvfleet may start no pod as root or with a privilege
+
+{{- /*
+A StatefulSet with the operator's label belongs only where a KvCluster is. Selected by the label and not by the account: the API server
+looks for the parameter before it evaluates conditions, and would refuse everyone's. Creation alone, so that nothing keeps a namespace from
+going.
+*/}}
+{{ include "kvfleet.policy" (dict "root" $ "name" "statefulsets" "notFound" "Deny") }}
+  failurePolicy: Fail
+  paramKind:
+    apiVersion: kvfleet.dev/v1alpha1
+    kind: KvCluster
+  matchConstraints:
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/managed-by: kvfleet-operator
+    resourceRules:
+    - apiGroups: [apps]
+      apiVersions: ["*"]
+      operations: [CREATE]
+      resources: [statefulsets]
+  validations:
+  - expression: params.metadata.namespace == object.metadata.namespace
+    message: "a StatefulSet with the label app.kubernetes.io/managed-by: kvfleet-operator belongs only in a namespace that holds a KvCluster"
+{{- end }}

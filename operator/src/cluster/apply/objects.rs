@@ -37,7 +37,10 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
         apply_object(context, service_account.clone()).await?;
     }
     apply_object(context, config_map.clone()).await?;
-    if let (0, Some(network_policy)) = (shard, network_policy) {
+    // The first policy comes before the pods. A later one that is refused leaves it in force, and holds up no step.
+    if let (0, Some(network_policy)) = (shard, network_policy)
+        && context.caches.version("NetworkPolicy", &key(network_policy)).is_none()
+    {
         apply_object(context, network_policy.clone()).await?;
     }
     apply_object(context, disruption_budget.clone()).await?;

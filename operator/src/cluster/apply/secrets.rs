@@ -23,6 +23,7 @@ use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 use crate::{
     cluster::{
         execute::trust::{Known, follow, loaded},
+        objects::inherited,
         observe::{Claim, Observed, claims},
         plan::trust::{self, Act, Evidence, Leaf},
         validate::Validated,
@@ -293,7 +294,7 @@ impl Keeper<'_> {
 
     async fn write_data(&self, name: String, data: BTreeMap<String, ByteString>, owners: Vec<OwnerReference>) -> Result<(), Error> {
         let labels = labelled(self.validated.names.labels(), LABEL_CLUSTER_ID, &self.validated.cluster_id);
-        let secret = Secret {
+        let mut secret = Secret {
             metadata: ObjectMeta {
                 name: Some(name),
                 namespace: Some(self.validated.namespace.clone()),
@@ -305,6 +306,7 @@ impl Keeper<'_> {
             type_: Some("Opaque".to_owned()),
             ..Secret::default()
         };
+        inherited::stamp(&mut secret.metadata, &self.validated.spec.inherited_metadata);
         apply(self.context, secret).await
     }
 }

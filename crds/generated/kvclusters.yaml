@@ -20,10 +20,10 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - description: Members that are ready
-      jsonPath: .status.readyReplicas
+    - description: Members that are ready, of those that the spec asks for
+      jsonPath: .status.readyMembers
       name: Replicas
-      type: integer
+      type: string
     - description: The pod that leads shard 0
       jsonPath: .status.shards[0].primary
       name: Primary
@@ -31,6 +31,10 @@ spec:
     - description: The version every member runs
       jsonPath: .status.version
       name: Version
+      type: string
+    - description: Why the cluster is ready or not
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
@@ -64,7 +68,7 @@ spec:
             description: The desired state of the cluster.
             properties:
               affinity:
-                description: 'Where members may run, as in a Pod. Default: spread over nodes where possible.'
+                description: 'Where members may run, as in a Pod. A `podAntiAffinity` replaces that of `spread: Preferred`. Default: none.'
                 properties:
                   nodeAffinity:
                     description: Describes node affinity scheduling rules for the pod.
@@ -564,6 +568,111 @@ spec:
                         type: array
                     type: object
                 type: object
+              containerSecurityContext:
+                description: 'The security context of the members'' container, as in a Pod. Default, also for fields that it leaves out: a read-only root file system, no capabilities, no privilege escalation.'
+                properties:
+                  allowPrivilegeEscalation:
+                    description: 'AllowPrivilegeEscalation controls whether a process can gain more privileges than its parent process. This bool directly controls if the no_new_privs flag will be set on the container process. AllowPrivilegeEscalation is true always when the container is: 1) run as Privileged 2) has CAP_SYS_ADMIN Note that this field cannot be set when spec.os.name is windows.'
+                    type: boolean
+                  appArmorProfile:
+                    description: appArmorProfile is the AppArmor options to use by this container. If set, this profile overrides the pod's appArmorProfile. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      localhostProfile:
+                        description: localhostProfile indicates a profile loaded on the node that should be used. The profile must be preconfigured on the node to work. Must match the loaded name of the profile. Must be set if and only if type is "Localhost".
+                        type: string
+                      type:
+                        description: 'type indicates which kind of AppArmor profile will be applied. Valid options are:   Localhost - a profile pre-loaded on the node.   RuntimeDefault - the container runtime''s default profile.   Unconfined - no AppArmor enforcement.'
+                        type: string
+                    required:
+                    - type
+                    type: object
+                  capabilities:
+                    description: The capabilities to add/drop when running containers. Defaults to the default set of capabilities granted by the container runtime. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      add:
+                        description: Added capabilities
+                        items:
+                          type: string
+                        type: array
+                      drop:
+                        description: Removed capabilities
+                        items:
+                          type: string
+                        type: array
+                    type: object
+                  privileged:
+                    description: Run container in privileged mode. Processes in privileged containers are essentially equivalent to root on the host. Defaults to false. Note that this field cannot be set when spec.os.name is windows.
+                    type: boolean
+                  procMount:
+                    description: procMount denotes the type of proc mount to use for the containers. The default value is Default which uses the container runtime defaults for readonly paths and masked paths. This requires the ProcMountType feature flag to be enabled. Note that this field cannot be set when spec.os.name is windows.
+                    type: string
+                  readOnlyRootFilesystem:
+                    description: Whether this container has a read-only root filesystem. Default is false. Note that this field cannot be set when spec.os.name is windows.
+                    type: boolean
+                  runAsGroup:
+                    description: The GID to run the entrypoint of the container process. Uses runtime default if unset. May also be set in PodSecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence. Note that this field cannot be set when spec.os.name is windows.
+                    format: int64
+                    type: integer
+                  runAsNonRoot:
+                    description: Indicates that the container must run as a non-root user. If true, the Kubelet will validate the image at runtime to ensure that it does not run as UID 0 (root) and fail to start the container if it does. If unset or false, no such validation will be performed. May also be set in PodSecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence.
+                    type: boolean
+                  runAsUser:
+                    description: The UID to run the entrypoint of the container process. Defaults to user specified in image metadata if unspecified. May also be set in PodSecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence. Note that this field cannot be set when spec.os.name is windows.
+                    format: int64
+                    type: integer
+                  seLinuxOptions:
+                    description: The SELinux context to be applied to the container. If unspecified, the container runtime will allocate a random SELinux context for each container.  May also be set in PodSecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      level:
+                        description: Level is SELinux level label that applies to the container.
+                        type: string
+                      role:
+                        description: Role is a SELinux role label that applies to the container.
+                        type: string
+                      type:
+                        description: Type is a SELinux type label that applies to the container.
+                        type: string
+                      user:
+                        description: User is a SELinux user label that applies to the container.
+                        type: string
+                    type: object
+                  seccompProfile:
+                    description: The seccomp options to use by this container. If seccomp options are provided at both the pod & container level, the container options override the pod options. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      localhostProfile:
+                        description: localhostProfile indicates a profile defined in a file on the node should be used. The profile must be preconfigured on the node to work. Must be a descending path, relative to the kubelet's configured seccomp profile location. Must be set if type is "Localhost". Must NOT be set for any other type.
+                        type: string
+                      type:
+                        description: |-
+                          type indicates which kind of seccomp profile will be applied. Valid options are:
+
+                          Localhost - a profile defined in a file on the node should be used. RuntimeDefault - the container runtime default profile should be used. Unconfined - no profile should be applied.
+                        type: string
+                    required:
+                    - type
+                    type: object
+                  windowsOptions:
+                    description: The Windows specific settings applied to all containers. If unspecified, the options from the PodSecurityContext will be used. If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence. Note that this field cannot be set when spec.os.name is linux.
+                    properties:
+                      gmsaCredentialSpec:
+                        description: GMSACredentialSpec is where the GMSA admission webhook (https://github.com/kubernetes-sigs/windows-gmsa) inlines the contents of the GMSA credential spec named by the GMSACredentialSpecName field.
+                        type: string
+                      gmsaCredentialSpecName:
+                        description: GMSACredentialSpecName is the name of the GMSA credential spec to use.
+                        type: string
+                      hostProcess:
+                        description: HostProcess determines if a container should be run as a 'Host Process' container. All of a Pod's containers must have the same effective HostProcess value (it is not allowed to have a mix of HostProcess containers and non-HostProcess containers). In addition, if HostProcess is true then HostNetwork must also be set to true.
+                        type: boolean
+                      runAsUserName:
+                        description: The UserName in Windows to run the entrypoint of the container process. Defaults to the user specified in image metadata if unspecified. May also be set in PodSecurityContext. If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence.
+                        type: string
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: 'containerSecurityContext may not run members as root: give a runAsUser above 0 or none, and leave runAsNonRoot out'
+                  rule: (!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) || self.runAsUser > 0)
+                - message: 'containerSecurityContext may not give members a privilege, and they need none: leave out privileged, allowPrivilegeEscalation and capabilities.add'
+                  rule: '!(has(self.privileged) && self.privileged) && !(has(self.allowPrivilegeEscalation) && self.allowPrivilegeEscalation) && !(has(self.capabilities) && has(self.capabilities.add) && size(self.capabilities.add) > 0)'
               deletionProtection:
                 default: false
                 description: While true, this KvCluster and its namespace cannot be deleted. Default false.
@@ -624,16 +733,19 @@ spec:
 
                   A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A member takes a new image when its pod is next made.
                 properties:
+                  digest:
+                    description: 'The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.'
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
                   pullPolicy:
-                    default: IfNotPresent
-                    description: When a node fetches the image. Default IfNotPresent.
+                    description: 'When a node fetches the image. Default: the chart''s `node.image.pullPolicy`, which is IfNotPresent.'
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
                     type: string
                   pullSecrets:
-                    description: 'Secrets of this namespace that hold the registry''s credentials. Default: none.'
+                    description: 'Secrets of this namespace that hold the registry''s credentials, beside the chart''s `node.imagePullSecrets`. Default: none.'
                     items:
                       description: A Secret with the credentials of a registry.
                       properties:
@@ -659,6 +771,34 @@ spec:
                     minLength: 1
                     pattern: ^[a-zA-Z0-9_][a-zA-Z0-9._-]*$
                     type: string
+                type: object
+              inheritedMetadata:
+                description: 'Labels and annotations of every object that is made for the cluster: pods, volume claims and Secrets too. A change restarts no member.'
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: 'Annotations. `podAnnotations` and `service.annotations` take precedence. Default: none.'
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'inheritedMetadata.annotations has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'inheritedMetadata.annotations may not set the annotations of kvfleet.dev/ or of Kubernetes'' volumes: choose another prefix'
+                      rule: self.all(key, !key.matches('^(kvfleet[.]dev|(pv|volume|volume[.]beta)[.]kubernetes[.]io)/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: 'Labels, such as a team or a cost center. `podLabels` and `service.labels` take precedence. Default: none.'
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'inheritedMetadata.labels has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'inheritedMetadata.labels may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: objects are found by them, so choose other keys'
+                      rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
                 type: object
               limits:
                 default:
@@ -699,7 +839,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                   scanItems:
                     default: 100
                     description: How many records a page of a scan holds when the request names no `limit`, from 1 to 1000. Default 100.
@@ -738,10 +878,18 @@ spec:
                 type: object
               maintenance:
                 default:
+                  hibernated: false
                   holdLevel: false
                   paused: false
                 description: Switches for a person who works on the cluster.
                 properties:
+                  hibernated:
+                    default: false
+                    description: |-
+                      While true, all members are stopped and their volumes are kept. Default false.
+
+                      Each member flushes its data before it exits. Set it to false and the same group starts again. Not with `storage.engine: memory`.
+                    type: boolean
                   holdLevel:
                     default: false
                     description: |-
@@ -763,11 +911,246 @@ spec:
                       One that is still to come asks for nothing until then.
                     format: date-time
                     type: string
+                  trustRotatedAt:
+                    description: |-
+                      A moment: a certificate authority that was made before it is replaced, without a restart.
+
+                      One that is still to come asks for nothing until then.
+                    format: date-time
+                    type: string
+                  window:
+                    description: |-
+                      When members may be restarted. Default: at any time.
+
+                      It delays rollouts, never scaling or the replacement of a lost member.
+                    properties:
+                      duration:
+                        description: How long it stays open, from 1m to 168h.
+                        maxLength: 32
+                        type: string
+                        x-kubernetes-validations:
+                        - message: give a duration from 1m to 168h, such as 4h
+                          rule: self.matches('^([0-9]{1,6}(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                      schedule:
+                        description: 'When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT` is 02:00 each Saturday.'
+                        maxLength: 128
+                        type: string
+                        x-kubernetes-validations:
+                        - message: give five cron fields (minute, hour, day of the month, month, day of the week), such as 0 2 * * SAT
+                          rule: self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')
+                      timeZone:
+                        description: The IANA time zone of the schedule, such as Europe/Berlin. Default UTC.
+                        maxLength: 64
+                        type: string
+                    required:
+                    - duration
+                    - schedule
+                    type: object
+                type: object
+              monitoring:
+                description: How the members' metrics are collected.
+                properties:
+                  podMonitor:
+                    default: false
+                    description: |-
+                      Whether a PodMonitor is made, which needs the Prometheus Operator. Default false.
+
+                      A Prometheus in another namespace must be named in `networkPolicy.metricsFrom`.
+                    type: boolean
+                type: object
+              networkPolicy:
+                default:
+                  enabled: true
+                description: Who may connect to the members, where the network enforces NetworkPolicies.
+                properties:
+                  dataFrom:
+                    description: 'Who may connect to the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any address when `service.type` is not ClusterIP.'
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          properties:
+                            cidr:
+                              description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              type: string
+                            except:
+                              description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: |-
+                            namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
+
+                            If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                        podSelector:
+                          description: |-
+                            podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
+
+                            If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
+                  enabled:
+                    default: true
+                    description: |-
+                      Whether a NetworkPolicy is made. Default true.
+
+                      It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other and to DNS.
+                    type: boolean
+                  metricsFrom:
+                    description: 'Who may connect to the metrics port, as `from` in a NetworkPolicy. Default: the cluster''s namespace.'
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          properties:
+                            cidr:
+                              description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              type: string
+                            except:
+                              description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: |-
+                            namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
+
+                            If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                        podSelector:
+                          description: |-
+                            podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
+
+                            If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
                 type: object
               nodeSelector:
                 additionalProperties:
                   type: string
-                description: 'Labels that a node must have for a member to run on it. Default: none.'
+                description: 'Labels that a node must have for a member to run on it, beside `kubernetes.io/os: linux`. Default: none.'
                 type: object
               podAnnotations:
                 additionalProperties:
@@ -787,11 +1170,172 @@ spec:
                 x-kubernetes-validations:
                 - message: 'podLabels may not set kvfleet.dev/ or app.kubernetes.io/ labels: the operator finds its pods by them, so choose another prefix'
                   rule: self.all(key, !key.startsWith('kvfleet.dev/') && !key.startsWith('app.kubernetes.io/'))
+              podSecurityContext:
+                description: |-
+                  The security context of the members' pods, as in a Pod. Default: user, group and fsGroup 65532.
+
+                  When it is set, a pod has only the ids that it names: `{}` leaves them to the platform, as OpenShift demands. `runAsNonRoot` stays true, and the seccomp profile is RuntimeDefault unless another is named.
+                properties:
+                  appArmorProfile:
+                    description: appArmorProfile is the AppArmor options to use by the containers in this pod. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      localhostProfile:
+                        description: localhostProfile indicates a profile loaded on the node that should be used. The profile must be preconfigured on the node to work. Must match the loaded name of the profile. Must be set if and only if type is "Localhost".
+                        type: string
+                      type:
+                        description: 'type indicates which kind of AppArmor profile will be applied. Valid options are:   Localhost - a profile pre-loaded on the node.   RuntimeDefault - the container runtime''s default profile.   Unconfined - no AppArmor enforcement.'
+                        type: string
+                    required:
+                    - type
+                    type: object
+                  fsGroup:
+                    description: |-
+                      A special supplemental group that applies to all containers in a pod. Some volume types allow the Kubelet to change the ownership of that volume to be owned by the pod:
+
+                      1. The owning GID will be the FSGroup 2. The setgid bit is set (new files created in the volume will be owned by FSGroup) 3. The permission bits are OR'd with rw-rw----
+
+                      If unset, the Kubelet will not modify the ownership and permissions of any volume. Note that this field cannot be set when spec.os.name is windows.
+                    format: int64
+                    type: integer
+                  fsGroupChangePolicy:
+                    description: 'fsGroupChangePolicy defines behavior of changing ownership and permission of the volume before being exposed inside Pod. This field will only apply to volume types which support fsGroup based ownership(and permissions). It will have no effect on ephemeral volume types such as: secret, configmaps and emptydir. Valid values are "OnRootMismatch" and "Always". If not specified, "Always" is used. Note that this field cannot be set when spec.os.name is windows.'
+                    type: string
+                  runAsGroup:
+                    description: The GID to run the entrypoint of the container process. Uses runtime default if unset. May also be set in SecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence for that container. Note that this field cannot be set when spec.os.name is windows.
+                    format: int64
+                    type: integer
+                  runAsNonRoot:
+                    description: Indicates that the container must run as a non-root user. If true, the Kubelet will validate the image at runtime to ensure that it does not run as UID 0 (root) and fail to start the container if it does. If unset or false, no such validation will be performed. May also be set in SecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence.
+                    type: boolean
+                  runAsUser:
+                    description: The UID to run the entrypoint of the container process. Defaults to user specified in image metadata if unspecified. May also be set in SecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence for that container. Note that this field cannot be set when spec.os.name is windows.
+                    format: int64
+                    type: integer
+                  seLinuxChangePolicy:
+                    description: |-
+                      seLinuxChangePolicy defines how the container's SELinux label is applied to all volumes used by the Pod. It has no effect on nodes that do not support SELinux or to volumes does not support SELinux. Valid values are "MountOption" and "Recursive".
+
+                      "Recursive" means relabeling of all files on all Pod volumes by the container runtime. This may be slow for large volumes, but allows mixing privileged and unprivileged Pods sharing the same volume on the same node.
+
+                      "MountOption" mounts all eligible Pod volumes with `-o context` mount option. This requires all Pods that share the same volume to use the same SELinux label. It is not possible to share the same volume among privileged and unprivileged Pods. Eligible volumes are in-tree FibreChannel and iSCSI volumes, and all CSI volumes whose CSI driver announces SELinux support by setting spec.seLinuxMount: true in their CSIDriver instance. Other volumes are always re-labelled recursively. "MountOption" value is allowed only when SELinuxMount feature gate is enabled.
+
+                      If not specified and SELinuxMount feature gate is enabled, "MountOption" is used. If not specified and SELinuxMount feature gate is disabled, "MountOption" is used for ReadWriteOncePod volumes and "Recursive" for all other volumes.
+
+                      This field affects only Pods that have SELinux label set, either in PodSecurityContext or in SecurityContext of all containers.
+
+                      All Pods that use the same volume should use the same seLinuxChangePolicy, otherwise some pods can get stuck in ContainerCreating state. Note that this field cannot be set when spec.os.name is windows.
+                    type: string
+                  seLinuxOptions:
+                    description: The SELinux context to be applied to all containers. If unspecified, the container runtime will allocate a random SELinux context for each container.  May also be set in SecurityContext.  If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence for that container. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      level:
+                        description: Level is SELinux level label that applies to the container.
+                        type: string
+                      role:
+                        description: Role is a SELinux role label that applies to the container.
+                        type: string
+                      type:
+                        description: Type is a SELinux type label that applies to the container.
+                        type: string
+                      user:
+                        description: User is a SELinux user label that applies to the container.
+                        type: string
+                    type: object
+                  seccompProfile:
+                    description: The seccomp options to use by the containers in this pod. Note that this field cannot be set when spec.os.name is windows.
+                    properties:
+                      localhostProfile:
+                        description: localhostProfile indicates a profile defined in a file on the node should be used. The profile must be preconfigured on the node to work. Must be a descending path, relative to the kubelet's configured seccomp profile location. Must be set if type is "Localhost". Must NOT be set for any other type.
+                        type: string
+                      type:
+                        description: |-
+                          type indicates which kind of seccomp profile will be applied. Valid options are:
+
+                          Localhost - a profile defined in a file on the node should be used. RuntimeDefault - the container runtime default profile should be used. Unconfined - no profile should be applied.
+                        type: string
+                    required:
+                    - type
+                    type: object
+                  supplementalGroups:
+                    description: A list of groups applied to the first process run in each container, in addition to the container's primary GID and fsGroup (if specified).  If the SupplementalGroupsPolicy feature is enabled, the supplementalGroupsPolicy field determines whether these are in addition to or instead of any group memberships defined in the container image. If unspecified, no additional groups are added, though group memberships defined in the container image may still be used, depending on the supplementalGroupsPolicy field. Note that this field cannot be set when spec.os.name is windows.
+                    items:
+                      format: int64
+                      type: integer
+                    type: array
+                  supplementalGroupsPolicy:
+                    description: Defines how supplemental groups of the first container processes are calculated. Valid values are "Merge" and "Strict". If not specified, "Merge" is used. (Alpha) Using the field requires the SupplementalGroupsPolicy feature gate to be enabled and the container runtime must implement support for this feature. Note that this field cannot be set when spec.os.name is windows.
+                    type: string
+                  sysctls:
+                    description: Sysctls hold a list of namespaced sysctls used for the pod. Pods with unsupported sysctls (by the container runtime) might fail to launch. Note that this field cannot be set when spec.os.name is windows.
+                    items:
+                      description: Sysctl defines a kernel parameter to be set
+                      properties:
+                        name:
+                          description: Name of a property to set
+                          type: string
+                        value:
+                          description: Value of a property to set
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                    type: array
+                  windowsOptions:
+                    description: The Windows specific settings applied to all containers. If unspecified, the options within a container's SecurityContext will be used. If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence. Note that this field cannot be set when spec.os.name is linux.
+                    properties:
+                      gmsaCredentialSpec:
+                        description: GMSACredentialSpec is where the GMSA admission webhook (https://github.com/kubernetes-sigs/windows-gmsa) inlines the contents of the GMSA credential spec named by the GMSACredentialSpecName field.
+                        type: string
+                      gmsaCredentialSpecName:
+                        description: GMSACredentialSpecName is the name of the GMSA credential spec to use.
+                        type: string
+                      hostProcess:
+                        description: HostProcess determines if a container should be run as a 'Host Process' container. All of a Pod's containers must have the same effective HostProcess value (it is not allowed to have a mix of HostProcess containers and non-HostProcess containers). In addition, if HostProcess is true then HostNetwork must also be set to true.
+                        type: boolean
+                      runAsUserName:
+                        description: The UserName in Windows to run the entrypoint of the container process. Defaults to the user specified in image metadata if unspecified. May also be set in PodSecurityContext. If set in both SecurityContext and PodSecurityContext, the value specified in SecurityContext takes precedence.
+                        type: string
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: 'podSecurityContext may not run members as root: give a runAsUser above 0 or none, and leave runAsNonRoot out'
+                  rule: (!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) || self.runAsUser > 0)
               priorityClassName:
                 description: 'The PriorityClass of the members'' pods. Default: the namespace''s own.'
                 maxLength: 253
                 minLength: 1
                 type: string
+              rebuild:
+                description: |-
+                  Rebuilds a shard whose quorum is permanently lost from its most advanced survivor. Acknowledged writes that the survivor lacks are lost. Default: none.
+
+                  It is obeyed once, and only if it is set while `Available` is false. Left in the manifest it does nothing. `status.shards[].rebuild` shows the result.
+                properties:
+                  acknowledgeDataLoss:
+                    description: The value of `status.clusterId`. It confirms that writes which no survivor has are given up.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                  shard:
+                    default: 0
+                    description: The shard that has lost its quorum. Default 0.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  survivors:
+                    description: The pods that still hold data. All must answer; the one with the most advanced log is kept.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 7
+                    minItems: 1
+                    type: array
+                required:
+                - acknowledgeDataLoss
+                - survivors
+                type: object
               replicas:
                 default: 3
                 description: |-
@@ -823,7 +1367,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('32Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('32Mi')) <= 0
                   electionTimeout:
                     default: 900ms
                     description: |-
@@ -859,7 +1403,7 @@ spec:
                   message: 'replication.electionTimeout must be at least six heartbeats, or members would stand for election whenever one is late: raise electionTimeout or lower heartbeatInterval'
                   rule: '!self.heartbeatInterval.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.electionTimeout.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.electionTimeout) >= duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval)'
               resources:
-                description: 'Processor and memory that each member asks for. Default: none.'
+                description: 'Processor and memory that each member asks for. Default: requests of 20m and 64Mi, and no limit.'
                 properties:
                   limits:
                     additionalProperties:
@@ -872,7 +1416,7 @@ spec:
                     additionalProperties:
                       pattern: ^[0-9]+(\.[0-9]+)?([numkMGTPE]|[KMGTPE]i|[eE][0-9]+)?$
                       x-kubernetes-int-or-string: true
-                    description: 'What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limits.'
+                    description: 'What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit, or without one 20m and 64Mi.'
                     maxProperties: 16
                     type: object
                 type: object
@@ -887,6 +1431,55 @@ spec:
                     description: 'Annotations of the Service, such as those that a load balancer reads. Default: none.'
                     maxProperties: 64
                     type: object
+                  externalTrafficPolicy:
+                    description: Local keeps the address of a client from outside, Cluster lets every node take its traffic. Default Cluster.
+                    enum:
+                    - Cluster
+                    - Local
+                    type: string
+                  ipFamilies:
+                    description: 'The IP families of these Services, in order. Delete both Services after a change of the first. Default: those of the Kubernetes cluster.'
+                    items:
+                      description: A version of the Internet Protocol.
+                      enum:
+                      - IPv4
+                      - IPv6
+                      type: string
+                    maxItems: 2
+                    type: array
+                  ipFamilyPolicy:
+                    description: Whether the Service, and that of the primary, have addresses of one IP family or of both. Default SingleStack.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: 'Labels of the Service. Default: none.'
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'service.labels has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'service.labels may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: objects are found by them, so choose other keys'
+                      rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
+                  loadBalancerClass:
+                    description: 'Which implementation makes the load balancer. Fixed while the type is LoadBalancer. Default: the provider''s.'
+                    maxLength: 317
+                    minLength: 1
+                    type: string
+                  loadBalancerSourceRanges:
+                    description: 'The networks that the load balancer lets in, such as `10.0.0.0/8`. Default: all.'
+                    items:
+                      maxLength: 49
+                      pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                      type: string
+                    maxItems: 64
+                    type: array
                   type:
                     default: ClusterIP
                     description: 'How the Service is reached: ClusterIP from inside the Kubernetes cluster only, NodePort on every node, LoadBalancer through the provider''s balancer. Default ClusterIP.'
@@ -896,6 +1489,16 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: 'service.loadBalancerClass and loadBalancerSourceRanges need a load balancer: set service.type to LoadBalancer, or leave them out'
+                  rule: self.type == 'LoadBalancer' || (!has(self.loadBalancerClass) && (!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0))
+                - message: 'service.externalTrafficPolicy needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out'
+                  rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
+                - message: 'service.ipFamilies has two entries: name each family once, and set service.ipFamilyPolicy to PreferDualStack or RequireDualStack'
+                  rule: '!has(self.ipFamilies) || size(self.ipFamilies) < 2 || (self.ipFamilies[0] != self.ipFamilies[1] && has(self.ipFamilyPolicy) && self.ipFamilyPolicy != ''SingleStack'')'
+                - message: 'service.loadBalancerClass cannot change while there is a load balancer: set service.type to ClusterIP first'
+                  reason: FieldValueForbidden
+                  rule: self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' || (has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass) || self.loadBalancerClass == oldSelf.loadBalancerClass))
               serviceAccountName:
                 description: |-
                   The ServiceAccount of the members' pods, which must exist. Default: one named like the cluster, made by the operator.
@@ -907,17 +1510,56 @@ spec:
               shards:
                 default: 1
                 description: |-
-                  How many shards the keys are spread over. This release has one. Default 1.
+                  How many shards the tenants are spread over: 1 to 16. It may grow, and never shrink. Default 1.
 
-                  Each shard is a StatefulSet and a Raft group.
+                  Each shard is a StatefulSet and a Raft group. A tenant lives on one shard and stays there; every pod answers for every tenant.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: 'shards must be 1: this release runs one shard per cluster, so set it to 1 or leave it out'
-                  rule: self == 1
+                - message: 'shards must be between 1 and 16: for more, make another KvCluster'
+                  rule: self >= 1 && self <= 16
+                - message: 'shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster'
+                  reason: FieldValueForbidden
+                  rule: self >= oldSelf
+              spread:
+                default: Preferred
+                description: |-
+                  Whether the members of a shard run on different nodes where possible (Preferred) or always (Required). Default Preferred.
+
+                  With Required, a member for which no node is left stays Pending. Either way members are spread over zones where possible; `topologySpreadConstraints` can require that too.
+                enum:
+                - Preferred
+                - Required
+                type: string
               storage:
                 description: Where members keep their data.
                 properties:
+                  autoGrow:
+                    description: 'Expands the volumes of a shard when one of them fills up. The StorageClass must allow volume expansion. Default: off.'
+                    properties:
+                      atPercent:
+                        default: 80
+                        description: How full a volume is when it is expanded, in percent, from 10 to 90. The member's reserve counts as used. Default 80.
+                        format: int64
+                        maximum: 90
+                        minimum: 10
+                        type: integer
+                      byPercent:
+                        default: 20
+                        description: How much is added each time, in percent of the volume's file system, from 15 to 400. Default 20.
+                        format: int64
+                        maximum: 400
+                        minimum: 15
+                        type: integer
+                      max:
+                        description: 'The size at which it stops: a whole quantity, at least `storage.size`. Required.'
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
+                          rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                    required:
+                    - max
+                    type: object
                   engine:
                     default: file
                     description: |-
@@ -935,6 +1577,7 @@ spec:
                   retention:
                     default:
                       whenDeleted: Retain
+                      whenScaled: Delete
                     description: What becomes of the volumes.
                     properties:
                       whenDeleted:
@@ -947,22 +1590,26 @@ spec:
                         - Retain
                         - Delete
                         type: string
+                      whenScaled:
+                        default: Delete
+                        description: |-
+                          What happens to the volume of a member that has left because `replicas` was lowered: Delete or Retain. Default Delete.
+
+                          It is deleted only after the member has left its group, and while all remaining members are caught up.
+                        enum:
+                        - Retain
+                        - Delete
+                        type: string
                     type: object
                   size:
                     description: |-
                       The size of each member's volume, at least 64Mi: a whole quantity such as `10Gi`. Required.
 
-                      It cannot shrink, and cannot grow in this release. With `engine: memory` it is at least 1Gi and counts as memory of the pod: where `resources` name no memory, the pod requests the size and 512Mi.
+                      A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion that did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as memory of the pod: where `resources` name no memory, the pod requests the size and 512Mi.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
-                    - message: 'storage.size may not shrink: a volume cannot be made smaller, so set it back to the present size or more'
-                      reason: FieldValueForbidden
-                      rule: quantity(string(self)).compareTo(quantity(string(oldSelf))) >= 0
-                    - message: 'storage.size may not grow: this release does not expand volumes, so set it back to the present size'
-                      reason: FieldValueForbidden
-                      rule: quantity(string(self)).compareTo(quantity(string(oldSelf))) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                   storageClassName:
                     description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
                     maxLength: 253
@@ -981,13 +1628,80 @@ spec:
                   rule: self.engine != 'memory' || !has(self.storageClassName)
                 - fieldPath: .retention
                   message: 'storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out'
-                  rule: self.engine != 'memory' || self.retention.whenDeleted != 'Delete'
+                  rule: self.engine != 'memory' || (self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')
                 - fieldPath: .size
                   message: 'storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it'
-                  rule: self.engine != 'memory' || !string(self.size).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
+                  rule: self.engine != 'memory' || !(string(self.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.size))) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
+                - fieldPath: .size
+                  message: 'storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want'
+                  rule: self.engine != 'memory' || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) <= 0
+                - fieldPath: .autoGrow
+                  message: 'storage.autoGrow has no meaning with storage.engine memory, which uses no volumes: leave it out'
+                  rule: self.engine != 'memory' || !has(self.autoGrow)
+                - fieldPath: .autoGrow.max
+                  message: 'storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out'
+                  rule: '!has(self.autoGrow) || !(string(self.size).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.size))) || !(string(self.autoGrow.max).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.autoGrow.max))) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
               tenancy:
-                description: Defaults and upper limits for the tenants of this cluster.
+                description: Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
                 properties:
+                  allowedNamespaces:
+                    description: |-
+                      Which other namespaces may hold Tenants of this cluster. Its own namespace always may. Default: no other.
+
+                      The Tenants of a namespace that is no longer allowed are suspended. Their data is kept.
+                    properties:
+                      from:
+                        default: Same
+                        description: 'Same: no other namespace. All: every namespace. Selector: those whose labels match `selector`. Default Same.'
+                        enum:
+                        - Same
+                        - All
+                        - Selector
+                        type: string
+                      selector:
+                        description: |-
+                          The labels of the allowed namespaces, with `from: Selector`. An empty selector matches every namespace.
+
+                          An operator that is installed with `watchNamespaces` cannot read these labels, and refuses `from: Selector`.
+                        properties:
+                          matchExpressions:
+                            description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                            items:
+                              description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                              properties:
+                                key:
+                                  description: key is the label key that the selector applies to.
+                                  type: string
+                                operator:
+                                  description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                  type: string
+                                values:
+                                  description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                  items:
+                                    type: string
+                                  type: array
+                              required:
+                              - key
+                              - operator
+                              type: object
+                            type: array
+                          matchLabels:
+                            additionalProperties:
+                              type: string
+                            description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                            type: object
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .selector
+                      message: 'tenancy.allowedNamespaces.selector is required with from: Selector: name the labels of the namespaces, or use from: All'
+                      rule: self.from != 'Selector' || has(self.selector)
+                    - fieldPath: .selector
+                      message: 'tenancy.allowedNamespaces.selector restricts nothing with from: All: use from: Selector, or remove the selector'
+                      rule: self.from != 'All' || !has(self.selector) || !(has(self.selector.matchLabels) || has(self.selector.matchExpressions))
+                    - fieldPath: .selector
+                      message: 'tenancy.allowedNamespaces.selector.matchExpressions: use the operator In or NotIn with values, Exists or DoesNotExist without'
+                      rule: '!has(self.selector) || !has(self.selector.matchExpressions) || self.selector.matchExpressions.all(e, has(e.values) && size(e.values) > 0 ? e.operator == ''In'' || e.operator == ''NotIn'' : e.operator == ''Exists'' || e.operator == ''DoesNotExist'')'
                   ceilings:
                     description: |-
                       The highest values that a Tenant may ask for.
@@ -1008,7 +1722,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1035,13 +1749,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1057,7 +1771,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1073,7 +1787,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1127,7 +1841,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1154,13 +1868,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1176,7 +1890,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1192,7 +1906,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1230,6 +1944,13 @@ spec:
                           rule: '!has(self.default) || !has(self.max) || !self.default.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.max.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.default) <= duration(self.max)'
                     type: object
                 type: object
+              terminationGracePeriodSeconds:
+                default: 75
+                description: How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 75.
+                format: int64
+                maximum: 3600
+                minimum: 10
+                type: integer
               tolerations:
                 description: 'Taints that members tolerate, as in a Pod. Default: none.'
                 items:
@@ -1254,7 +1975,7 @@ spec:
                   type: object
                 type: array
               topologySpreadConstraints:
-                description: 'How members are spread over zones and nodes, as in a Pod. Default: none beyond `affinity`.'
+                description: 'How members are spread over zones and nodes, as in a Pod. Default: evenly over zones where possible.'
                 items:
                   description: TopologySpreadConstraint specifies how to spread matching pods among the given topology.
                   properties:
@@ -1335,13 +2056,15 @@ spec:
             - storage
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: What the operator has observed of the cluster. It holds no figure that moves with traffic.
             properties:
               clusterId:
                 description: The identity of the cluster, a UUID made once. A member of another cluster is refused.
                 type: string
               conditions:
-                description: Available, Progressing, Degraded and Ready.
+                description: Available, Progressing, Degraded and Ready; Reconciling or Stalled while it is not Ready.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1380,15 +2103,18 @@ spec:
                 description: The address of the data port inside the Kubernetes cluster.
                 type: string
               observedGeneration:
-                description: The generation of the spec that this status describes.
+                description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
                 type: integer
+              readyMembers:
+                description: 'Ready and wanted members of all shards together, for people: `2/3`.'
+                type: string
               readyReplicas:
-                description: How many member pods are ready.
+                description: How many member pods are ready, in the shard that has the fewest.
                 format: int32
                 type: integer
               replicas:
-                description: How many member pods there are.
+                description: How many member pods a shard has. Where shards differ, the number furthest from `spec.replicas`.
                 format: int32
                 type: integer
               selector:
@@ -1402,6 +2128,42 @@ spec:
                     bootstrapId:
                       description: 'The id of the member that forms the group: a decimal number.'
                       type: string
+                    conditions:
+                      description: The conditions of this shard alone. Only in a cluster of several shards.
+                      items:
+                        description: Condition contains details for one aspect of the current state of this API Resource.
+                        properties:
+                          lastTransitionTime:
+                            description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                            format: date-time
+                            type: string
+                          message:
+                            description: message is a human readable message indicating details about the transition. This may be an empty string.
+                            type: string
+                          observedGeneration:
+                            description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                            format: int64
+                            type: integer
+                          reason:
+                            description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                            type: string
+                          status:
+                            description: status of the condition, one of True, False, Unknown.
+                            type: string
+                          type:
+                            description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                            type: string
+                        required:
+                        - lastTransitionTime
+                        - message
+                        - reason
+                        - status
+                        - type
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
                     formation:
                       default: Pending
                       description: 'How far the Raft group is: Pending, Intended (its members are chosen) or Formed. A group is formed only once, unless its data was in memory and all of it is lost.'
@@ -1444,6 +2206,9 @@ spec:
                             - Follower
                             - Learner
                             type: string
+                          storageRoom:
+                            description: How much is free on its volume above the member's reserve, in the same steps. At 0 it takes no more data.
+                            x-kubernetes-int-or-string: true
                           storageUsed:
                             description: |-
                               How much its volume holds, in steps of 1% of the volume's size. Absent until the member is part of a group.
@@ -1462,11 +2227,184 @@ spec:
                       x-kubernetes-list-map-keys:
                       - pod
                       x-kubernetes-list-type: map
+                    pods:
+                      description: How many pods the StatefulSet has while the members run. A set that is scaled by hand is put back to it.
+                      format: int64
+                      minimum: 0
+                      type: integer
                     primary:
                       description: The pod that leads the group. Absent while none is known.
                       type: string
+                    rebuild:
+                      description: What became of `spec.rebuild`. Absent without that field.
+                      properties:
+                        message:
+                          description: What is happening, or why nothing is.
+                          type: string
+                        phase:
+                          description: Accepted, Fencing, Rebuilding, Completed; or Refused or Ignored.
+                          enum:
+                          - Accepted
+                          - Fencing
+                          - Rebuilding
+                          - Completed
+                          - Refused
+                          - Ignored
+                          type: string
+                        request:
+                          description: The request that this is about.
+                          properties:
+                            acknowledgeDataLoss:
+                              description: The value of `status.clusterId`. It confirms that writes which no survivor has are given up.
+                              maxLength: 64
+                              minLength: 1
+                              type: string
+                            shard:
+                              default: 0
+                              description: The shard that has lost its quorum. Default 0.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            survivors:
+                              description: The pods that still hold data. All must answer; the one with the most advanced log is kept.
+                              items:
+                                maxLength: 63
+                                minLength: 1
+                                type: string
+                              maxItems: 7
+                              minItems: 1
+                              type: array
+                          required:
+                          - acknowledgeDataLoss
+                          - survivors
+                          type: object
+                        source:
+                          description: The member that the group is rebuilt from. Absent until it is chosen.
+                          properties:
+                            id:
+                              description: 'Its id in the old group: a decimal number.'
+                              type: string
+                            pod:
+                              description: Its pod.
+                              type: string
+                            term:
+                              description: The first Raft term of the new group.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                          required:
+                          - id
+                          - pod
+                          - term
+                          type: object
+                      required:
+                      - message
+                      - phase
+                      - request
+                      type: object
+                    rollout:
+                      description: The last good pod template, and how far a rolling restart has come.
+                      properties:
+                        images:
+                          description: The last four images that all members ran, oldest first. One that cannot read the data any more is not rolled out.
+                          items:
+                            description: What an image's program has reported of itself.
+                            properties:
+                              format:
+                                description: The format version of its data directories.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              highestLevel:
+                                description: The highest feature level that it knows.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              image:
+                                description: The image.
+                                type: string
+                            required:
+                            - format
+                            - highestLevel
+                            - image
+                            type: object
+                          type: array
+                        lastGood:
+                          description: The last pod template with which all members were ready. It is put back when a newer one fails.
+                          properties:
+                            fields:
+                              description: The fields of the spec that shape a pod and differ from their defaults, as JSON.
+                              type: string
+                            hash:
+                              description: The annotation `kvfleet.dev/spec-hash` of its pods.
+                              type: string
+                            image:
+                              description: The image.
+                              type: string
+                            pullPolicy:
+                              description: The image's pull policy.
+                              type: string
+                          required:
+                          - fields
+                          - hash
+                          - image
+                          - pullPolicy
+                          type: object
+                        restarting:
+                          description: The member that is being restarted.
+                          properties:
+                            hash:
+                              description: The hash of the template that it is to return on.
+                              type: string
+                            pod:
+                              description: The pod's name.
+                              type: string
+                            since:
+                              description: When the restart was decided; once the old pod is gone, when that was seen.
+                              format: date-time
+                              type: string
+                            uid:
+                              description: The uid of the pod that is evicted. Absent once that pod is gone.
+                              type: string
+                          required:
+                          - hash
+                          - pod
+                          - since
+                          type: object
+                        stuck:
+                          description: Why the rollout has stopped.
+                          properties:
+                            cause:
+                              description: What went wrong.
+                              type: string
+                            generation:
+                              description: The generation of the spec that failed. Any later one is tried again.
+                              format: int64
+                              type: integer
+                            hash:
+                              description: The hash of the template that failed.
+                              type: string
+                            pod:
+                              description: The pod that did not come up. Absent when the image was refused before any restart.
+                              type: string
+                            since:
+                              description: When it stopped.
+                              format: date-time
+                              type: string
+                          required:
+                          - cause
+                          - generation
+                          - hash
+                          - since
+                          type: object
+                      type: object
                     supportedLevel:
                       description: The highest feature level that all members know. Absent unless a member knows more than `level`.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    tenants:
+                      description: How many tenants are placed on it. Only in a cluster of several shards.
                       format: int64
                       minimum: 0
                       type: integer
@@ -1487,9 +2425,30 @@ spec:
                 format: int64
                 minimum: 0
                 type: integer
+              trust:
+                description: The certificates of the peer and admin ports.
+                properties:
+                  authorityExpiresAt:
+                    description: When the certificate authority expires. It is replaced after two thirds of its life.
+                    format: date-time
+                    type: string
+                  certificatesExpireAt:
+                    description: When the members' or the operator's certificate expires, whichever is first. They are renewed after a third of their life.
+                    format: date-time
+                    type: string
+                  rotation:
+                    description: What a rotation of the authority is waiting for. Absent while none runs.
+                    type: string
+                required:
+                - authorityExpiresAt
+                - certificatesExpireAt
+                type: object
               version:
                 description: The version that every member runs. Absent while they differ.
                 type: string
+              volumeSize:
+                description: The size of the smallest volume of the first shard. `storage.size` can be set back to it.
+                x-kubernetes-int-or-string: true
             type: object
         required:
         - spec
@@ -1497,10 +2456,20 @@ spec:
         x-kubernetes-validations:
         - fieldPath: .spec.resources
           message: 'resources.requests.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !string(self.spec.storage.size).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
         - fieldPath: .spec.resources
           message: 'resources.limits.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !string(self.spec.storage.size).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+        - fieldPath: .spec.maintenance.hibernated
+          message: 'maintenance.hibernated cannot be true with storage.engine memory, because the data would go with the pods: leave it out'
+          rule: self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated
+        - fieldPath: .spec.rebuild.shard
+          message: 'rebuild.shard must be below shards: name the index of the shard that has lost its quorum'
+          rule: '!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards'
+        - fieldPath: .spec.storage.size
+          message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more'
+          reason: FieldValueForbidden
+          rule: '!(string(self.spec.storage.size).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
         - message: 'metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending with a letter or digit, because the names of pods and Services are made from it'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
         - message: 'metadata.name may not end in -peers, -primary or -s and a number: another cluster''s Services and pods may have that name'

@@ -5,9 +5,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::process;
-
-const NAMESPACE: &str = "kvfleet-system";
+use crate::{chart::NAMESPACE, process};
 
 /// `kubectl` in the operator's namespace.
 ///

@@ -42,4 +42,4 @@ extraVolumeMounts: [{name: scratch, mountPath: /scratch}]
 extraObjects:
 - apiVersion: v1
   kind: ConfigMap
-  metadata: {name: extra, namespace: "{{ .Release.Namespace }}", labels: {team: storage}, annotations: {owner: storage}}
+  metadata: {name: extra, namespace: "{{ .Values.namespaceOverride }}", labels: {team: storage}, annotations: {owner: storage}}

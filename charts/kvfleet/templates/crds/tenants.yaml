@@ -1,10 +1,9 @@
-{{- if .Values.crds.install }}
+{{- if and .Values.crds.install .Values.createGlobalResources }}
 # Made by crdgen from the types in crds/: `make fix` writes it, `make verify` compares it.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- include "kvfleet.definitionMetadata" . | nindent 2 }}
   name: tenants.kvfleet.dev
 spec:
   group: kvfleet.dev
@@ -31,8 +30,8 @@ spec:
       jsonPath: .status.usage.storage
       name: Used
       type: string
-    - description: Storage that the spec asks for
-      jsonPath: .spec.quota.storage
+    - description: The storage quota in force
+      jsonPath: .status.quota.storage
       name: Quota
       type: string
     - description: Keys in use, in steps of 1% of the quota
@@ -72,13 +71,24 @@ spec:
                 - Suspended
                 type: string
               clusterRef:
-                description: The KvCluster that holds the tenant, in the Tenant's own namespace. It cannot change.
+                description: The KvCluster that holds the tenant. It cannot change.
                 properties:
                   name:
                     description: The KvCluster's name.
                     maxLength: 40
                     minLength: 1
                     type: string
+                  namespace:
+                    description: |-
+                      The KvCluster's namespace. Default: the Tenant's own.
+
+                      A KvCluster of another namespace must allow the Tenant's in its `tenancy.allowedNamespaces`.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'clusterRef.namespace must be the name of a namespace: lower-case letters, digits and `-`; leave it out for the Tenant''s own'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$')
                 required:
                 - name
                 type: object
@@ -89,6 +99,25 @@ spec:
               credentials:
                 description: The credentials that the operator writes for the tenant's users.
                 properties:
+                  minGeneration:
+                    description: |-
+                      Tokens of a lower generation are revoked at once, without overlap. Default 1.
+
+                      After a leak, set it above `status.credentials.generation`: the Secret gets a new token. Lowering it brings no token back.
+                    format: int64
+                    maximum: 1000000000000
+                    minimum: 1
+                    type: integer
+                  rotateEvery:
+                    description: |-
+                      How often the Secret gets a new token, from 10s to 87600h. Default: never.
+
+                      The previous token stays valid for half of this time, at most 24h. Programs must read the Secret again within that overlap.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'credentials.rotateEvery must be a duration from 10s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
+                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10s') && duration(self) <= duration('87600h')
                   secretName:
                     description: 'The Secret that receives the tenant''s name, endpoint and token. It must not exist already. Default: the Tenant''s name followed by `-kv-credentials`.'
                     maxLength: 253
@@ -132,7 +161,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                   maxFeeds:
                     description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                     format: int64
@@ -159,13 +188,13 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                   maxValueSize:
                     description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                 type: object
               quota:
                 description: How much the tenant may store.
@@ -181,7 +210,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                 type: object
               rateLimit:
                 description: How much the tenant may send.
@@ -197,7 +226,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: string(self).matches('^[0-9]{1,18}([KMGTPE]i|[kMGTPE]|[eE][0-9]{1,2})?$') && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                   requestsPerSecond:
                     description: |-
                       Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -253,6 +282,8 @@ spec:
               reason: FieldValueForbidden
               rule: has(self.tenantName) == has(oldSelf.tenantName) && (!has(self.tenantName) || self.tenantName == oldSelf.tenantName)
           status:
+            default:
+              observedGeneration: -1
             description: What the operator has observed of the tenant. It holds no figure that moves with traffic.
             properties:
               appliedRevision:
@@ -274,7 +305,7 @@ spec:
                 - namespace
                 type: object
               conditions:
-                description: Ready, Accepted and CredentialsReady.
+                description: Ready, Accepted and CredentialsReady; Reconciling or Stalled while it is not Ready.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -309,6 +340,26 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              credentials:
+                description: The token that was last written to the Secret.
+                properties:
+                  generation:
+                    description: The token's generation. It rises with each rotation.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  previousValidUntil:
+                    description: When the operator revokes the previous token. Absent when only the current token is valid.
+                    format: date-time
+                    type: string
+                  writtenAt:
+                    description: When the Secret got this token. `credentials.rotateEvery` counts from here.
+                    format: date-time
+                    type: string
+                required:
+                - generation
+                - writtenAt
+                type: object
               credentialsSecret:
                 description: The Secret that holds the tenant's name, endpoint and token.
                 type: string
@@ -316,9 +367,24 @@ spec:
                 description: The tenant's URL inside the Kubernetes cluster.
                 type: string
               observedGeneration:
-                description: The generation of the spec that this status describes.
+                description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
                 type: integer
+              quota:
+                description: The quota that the cluster holds for the tenant, with defaults resolved.
+                properties:
+                  keys:
+                    description: Number of keys.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  storage:
+                    description: Bytes of keys, values and metadata.
+                    x-kubernetes-int-or-string: true
+                required:
+                - keys
+                - storage
+                type: object
               shard:
                 description: The shard that the tenant is placed on.
                 format: int64

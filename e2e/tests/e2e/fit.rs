@@ -29,6 +29,12 @@ fn a_member_runs_under_an_assigned_id_and_inherits_labels_without_a_restart() ->
     assert_eq!(labelled("team=b,!cost")?, all);
     assert_eq!(namespace.field("statefulset/fit-s0", ".spec.template.metadata.labels.team")?, "b");
     assert_eq!(namespace.pod_field("fit-s0-0", ".metadata.uid")?, pod);
+
+    // Under an account of the user's: the operator's own goes when no pod needs it.
+    namespace.patch(CLUSTER, r#"{"spec":{"serviceAccountName":"default"}}"#)?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.pod_field("fit-s0-0", ".spec.serviceAccountName")?, "default");
+    assert!(!labelled("team=b")?.contains("serviceaccount/"));
     Ok(())
 }
 
@@ -37,7 +43,7 @@ fn members_that_must_be_apart_never_share_a_node() -> Result<()> {
     let namespace = Namespace::new("spread")?;
     // The last is a worker where there are any.
     let node = kubectl::run(&["get", "nodes", "-o", "jsonpath={.items[-1:].metadata.name}"])?;
-    let fields = format!("  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
+    let fields = format!("  podSecurityContext: {{}}\n  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
     namespace.apply(&manifest::cluster_with("fit", 3, &fields))?;
     wait::until_true(
         "one member has the node, and status says why the others have none",

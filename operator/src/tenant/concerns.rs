@@ -31,7 +31,6 @@ struct Sight {
 
 #[derive(PartialEq)]
 struct ShardSight {
-    is_stuck: bool,
     /// The member that formed the group: another one has formed another group, whose log begins again.
     founder: Option<String>,
     available: Option<String>,
@@ -99,7 +98,6 @@ impl ShardSight {
             .find(|shard| shard.index == index);
         let available = route::available(cluster, index);
         ShardSight {
-            is_stuck: route::is_stuck(cluster, index),
             founder: own.and_then(|shard| shard.bootstrap_id.clone()),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),

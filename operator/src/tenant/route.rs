@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use futures::future::{join_all, try_join_all};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
@@ -25,6 +25,9 @@ use crate::{
     error::Error,
     runtime::{context::Context, key::key},
 };
+
+/// A slow start is Degraded for a while too, and a placement is final. The survey finds the Tenants whose wait is over.
+const STUCK_SECONDS: i64 = 120;
 
 /// Where a name is.
 pub enum Found {
@@ -87,7 +90,8 @@ pub fn is_stuck(cluster: &KvCluster, index: u32) -> bool {
         .shards
         .iter()
         .any(|shard| shard.index == index && shard.formation != Formation::Pending);
-    let degraded = find(&status.conditions, ConditionType::DEGRADED);
+    let degraded = find(&status.conditions, ConditionType::DEGRADED)
+        .filter(|degraded| Timestamp::now().as_second() - degraded.last_transition_time.0.as_second() >= STUCK_SECONDS);
     index > 0 && !is_begun && degraded.is_some_and(|degraded| degraded.status == ConditionStatus::True.as_str())
 }
 
@@ -205,7 +209,7 @@ mod tests {
 
     /// Two shards, of which the first serves.
     fn cluster(formation: &str, available: &str, degraded: &str) -> KvCluster {
-        let is = |type_, status| json!([{"type": type_, "status": status, "reason": "R", "message": "m", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
+        let is = |type_, status| json!([{"type": type_, "status": status, "reason": "R", "message": "m", "lastTransitionTime": "2020-01-01T00:00:00Z"}]);
         let shards = [
             json!({"index": 0, "formation": "Formed", "conditions": is("Available", "True")}),
             json!({"index": 1, "formation": formation, "conditions": is("Available", available)}),
@@ -228,6 +232,13 @@ mod tests {
             let why = unasked(&cluster(formation, available, degraded), |_| has_data);
             assert_eq!(why.is_some(), waits, "{formation} {available} {degraded} {has_data}");
         }
+    }
+
+    #[test]
+    fn a_new_shard_that_starts_slowly_is_waited_for() {
+        let mut cluster = cluster("Pending", "False", "True");
+        cluster.status.as_mut().unwrap().conditions[0].last_transition_time.0 = Timestamp::now();
+        assert!(unasked(&cluster, |_| false).is_some());
     }
 
     #[test]

@@ -105,7 +105,7 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
     let by_name: HashMap<&str, &TenantStatus> = stored.iter().map(|(_, stored)| (stored.name.as_str(), *stored)).collect();
     for tenant in &tenants {
         let holder = by_name.get(tenant_name(tenant).as_str()).copied();
-        let is_unlisted = |shard| lists.iter().all(|(members, _)| members.shard() != shard);
+        let is_unlisted = |shard| !route::is_stuck(&cluster, shard) && lists.iter().all(|(members, _)| members.shard() != shard);
         if holder.is_none() && route::recorded(tenant).is_some_and(is_unlisted) {
             continue;
         }

@@ -4,8 +4,14 @@
 //! the identity in its certificate, never because of its address: pods move, and another cluster's pod may have taken the address over.
 //! A call is never repeated behind the caller's back.
 
+mod connections;
+
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use hyper::{
+    Method, Request, StatusCode,
+    header::{CONTENT_TYPE, HOST},
+};
 use kvfleet_api::{
     Code, Problem,
     admin::{
@@ -16,17 +22,16 @@ use kvfleet_api::{
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
 use kvfleet_identity::TlsMaterial;
-use reqwest::{Method, StatusCode};
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
 };
 
+use self::connections::Connections;
 use crate::tls::TlsError;
 
 /// A member that is alive answers within a heartbeat or an election; one that is not must not hold up the others.
 const TIMEOUT: Duration = Duration::from_secs(6);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The body of a call that has none.
 const NOTHING: Option<&()> = None;
@@ -70,7 +75,7 @@ pub enum Error {
         /// Its admin port.
         address: SocketAddr,
         /// What went wrong.
-        source: reqwest::Error,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The write was stopped by the client's [`Fence`] or by the member's epoch, and had no effect.
     #[error("the write was fenced off: another operator may be active")]
@@ -114,7 +119,7 @@ impl Error {
 /// A client for all members of one cluster. Cheap to clone; clones share connections.
 #[derive(Clone, Debug)]
 pub struct AdminClient {
-    http: reqwest::Client,
+    connections: Arc<Connections>,
     fence: Option<Arc<dyn Fence>>,
     shard: Option<u32>,
 }
@@ -128,20 +133,8 @@ impl AdminClient {
         let config = TlsMaterial::from_pem(&material.ca_pem, &material.cert_pem, &material.key_pem)
             .and_then(|material| material.client(cluster_id))
             .map_err(TlsError::from)?;
-        let http = reqwest::Client::builder()
-            .tls_backend_preconfigured(config)
-            .https_only(true)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(TIMEOUT)
-            // A member closes a connection that is idle for 10 s: a call sent at that moment would fail.
-            .pool_idle_timeout(Duration::from_secs(9))
-            .pool_max_idle_per_host(1)
-            .tcp_nodelay(true)
-            .no_proxy()
-            .build()
-            .map_err(TlsError::Client)?;
         Ok(AdminClient {
-            http,
+            connections: Arc::new(Connections::new(config)),
             fence: None,
             shard: None,
         })
@@ -325,20 +318,26 @@ impl AdminClient {
         body: Option<&impl Serialize>,
     ) -> Result<T, Error> {
         let transport = |source| Error::Transport { address, source };
-        let mut request = self.http.request(method.clone(), format!("https://{address}{path}"));
+        let (mut request, mut limit) = (
+            Request::builder().method(&method).uri(path).header(HOST, address.to_string()),
+            TIMEOUT,
+        );
         if let Some(fence) = &self.fence {
             request = request.header(EPOCH_HEADER, fence.epoch());
             if !method.is_safe() {
-                request = request.timeout(fence.time_to_write().ok_or(Error::Fenced)?.min(TIMEOUT));
+                limit = limit.min(fence.time_to_write().ok_or(Error::Fenced)?);
             }
         }
         if let Some(shard) = self.shard {
             request = request.header(SHARD_HEADER, shard);
         }
+        let mut json = Vec::new();
         if let Some(body) = body {
-            request = request.json(body);
+            request = request.header(CONTENT_TYPE, "application/json");
+            json = serde_json::to_vec(body).map_err(|error| transport(error.into()))?;
         }
-        let response = request.send().await.map_err(transport)?;
+        let request = request.body(json.into()).map_err(|error| transport(error.into()))?;
+        let response = self.connections.send(address, request, limit).await.map_err(transport)?;
         let status = response.status();
         let highest = response
             .headers()
@@ -347,7 +346,7 @@ impl AdminClient {
         if let Some((fence, highest)) = self.fence.as_ref().zip(highest) {
             fence.observe(highest);
         }
-        let body = response.bytes().await.map_err(transport)?;
+        let body = response.into_body();
         let unexpected = |_| Error::Unexpected {
             address,
             status: status.as_u16(),

@@ -11,9 +11,6 @@ pub enum TlsError {
     /// The certificates and the key do not make a usable set.
     #[error(transparent)]
     Material(#[from] MaterialError),
-    /// The HTTP client cannot be made.
-    #[error("the HTTP client cannot be made")]
-    Client(#[source] reqwest::Error),
 }
 
 /// TLS without any certificate to believe in: every `https` URL is refused. For an HTTP client of one's own that speaks plain HTTP: it wants

@@ -186,3 +186,6 @@ pub fn is_ready(pod: &Pod) -> bool {
         .flat_map(|status| status.conditions.iter().flatten())
         .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
+
+#[cfg(test)]
+mod tests;

@@ -50,6 +50,10 @@ impl SecretChanges {
         }
     }
 
+    pub(super) fn namespace_count(&self) -> usize {
+        self.namespaces.lock().len()
+    }
+
     pub(super) async fn next_wanted(&self) -> String {
         loop {
             if let Some(namespace) = self.wanted.lock().pop() {

@@ -1,12 +1,14 @@
-//! Watches the Secrets that the operator has made, so that one which is deleted or edited is seen at once.
+//! Watches the Secrets that the operator has made, so that one which is deleted or edited is seen without a read.
 //!
 //! In: namespaces as they come to hold a KvCluster or a Tenant, because the operator may see Secrets nowhere else. Out: their owners, to be
 //! looked at. One watch serves both kinds, since each costs a connection. Absent: data: only metadata is sent, and none of it is kept.
 
+mod turns;
+
 use futures::{StreamExt, stream::FuturesUnordered};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api, ResourceExt,
+    Api, Client, ResourceExt,
     core::PartialObjectMeta,
     runtime::watcher::{self, Event},
 };
@@ -17,9 +19,6 @@ use super::{
     key::{Key, key, reference},
     watch,
 };
-
-/// Longer than that of other watches: there may be hundreds of these.
-const WATCH_SECONDS: u32 = 60;
 
 /// What is told of the Secrets of Tenants.
 pub trait Credentials: Sync {
@@ -32,19 +31,20 @@ pub trait Credentials: Sync {
 
 /// Watches for as long as it is polled.
 pub async fn run(context: &Context, credentials: &impl Credentials) {
+    let client = turns::in_turns(context.client.clone(), context.secrets.clone());
     let mut watches = FuturesUnordered::new();
     loop {
         tokio::select! {
-            namespace = context.secrets.next_wanted() => watches.push(follow(context, credentials, namespace)),
+            namespace = context.secrets.next_wanted() => watches.push(follow(context, client.clone(), credentials, namespace)),
             Some(()) = watches.next() => {}
         }
     }
 }
 
-async fn follow(context: &Context, credentials: &impl Credentials, namespace: String) {
-    let api: Api<PartialObjectMeta<Secret>> = Api::namespaced(context.client.clone(), &namespace);
+async fn follow(context: &Context, client: Client, credentials: &impl Credentials, namespace: String) {
+    let api: Api<PartialObjectMeta<Secret>> = Api::namespaced(client, &namespace);
     let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER}"));
-    let mut events = watch::events(api, ours.timeout(WATCH_SECONDS)).boxed();
+    let mut events = watch::events(api, ours).boxed();
     while let Some(event) = events.next().await {
         match event {
             Ok(Event::Init | Event::InitApply(_)) => {}

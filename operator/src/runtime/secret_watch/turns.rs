@@ -1,0 +1,94 @@
+//! The watches of many namespaces take turns, because each open one holds a connection of some 60 KiB.
+//!
+//! In: a client. Out: one whose watches, while there are many, begin once in [`ROUND`] and end after a few seconds. Each resumes from the
+//! version at which the last ended, so a change is seen later, but never missed. Absent: other requests, which pass at once.
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    task::{Context, Poll},
+    time::{Duration, Instant},
+};
+
+use futures::future::BoxFuture;
+use hyper::{Request, Response, Uri};
+use kube::{Client, client::Body};
+use tower::{BoxError, Service};
+
+use crate::runtime::secret_changes::SecretChanges;
+
+/// So many namespaces are watched without a pause.
+const FEW: usize = 64;
+const ROUND: Duration = Duration::from_secs(30);
+/// The API server sends a bookmark 2 s before the end, on a timer of 1 s. Without one the version would grow too old to resume from.
+const TURN: &str = "timeoutSeconds=4";
+
+pub fn in_turns(client: Client, secrets: Arc<SecretChanges>) -> Client {
+    let namespace = client.default_namespace().to_owned();
+    Client::new(
+        Turns {
+            client,
+            secrets,
+            begun: Instant::now(),
+        },
+        namespace,
+    )
+}
+
+struct Turns {
+    client: Client,
+    secrets: Arc<SecretChanges>,
+    begun: Instant,
+}
+
+impl Service<Request<Body>> for Turns {
+    type Response = Response<Body>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Response<Body>, BoxError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let turn = turn(request.uri(), self.begun.elapsed()).filter(|_| self.secrets.namespace_count() > FEW);
+        let client = self.client.clone();
+        Box::pin(async move {
+            if let Some((wait, uri)) = turn {
+                *request.uri_mut() = uri;
+                tokio::time::sleep(wait).await;
+            }
+            Ok(client.send(request).await?)
+        })
+    }
+}
+
+/// How long a watch waits for its turn, and its shortened form. Each namespace has a place in the round, so that they do not come at once.
+fn turn(uri: &Uri, now: Duration) -> Option<(Duration, Uri)> {
+    let query = uri.query().filter(|query| query.contains("watch=true"))?;
+    let timeout = query.split('&').find(|parameter| parameter.starts_with("timeoutSeconds="))?;
+    let mut hasher = DefaultHasher::new();
+    uri.path().hash(&mut hasher);
+    let round = ROUND.as_millis();
+    let wait = (u128::from(hasher.finish()) + round - now.as_millis() % round) % round;
+    Some((
+        Duration::from_millis(wait.try_into().ok()?),
+        uri.to_string().replace(timeout, TURN).parse().ok()?,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watch_has_one_short_turn_in_each_round_and_a_list_does_not_wait() {
+        let uri = |query: &str| format!("/api/v1/namespaces/a/secrets?{query}").parse::<Uri>().unwrap();
+        let watch = uri("watch=true&timeoutSeconds=60&resourceVersion=7");
+        let (first, short) = turn(&watch, Duration::ZERO).unwrap();
+        assert_eq!(short, uri("watch=true&timeoutSeconds=4&resourceVersion=7"));
+        let ended = first + Duration::from_secs(4);
+        assert_eq!(ended + turn(&watch, ended).unwrap().0, first + ROUND);
+        assert_eq!(turn(&uri("limit=100"), ended), None);
+    }
+}

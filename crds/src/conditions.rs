@@ -181,7 +181,12 @@ const STALLING: &[Reason] = &[
     Reason::TENANT_NAME_TAKEN,
 ];
 /// The reasons of Ready that a person asked for: neither is work going on, nor has anything failed.
-const SUSPENDED: &[Reason] = &[Reason::HIBERNATED, Reason::PAUSED, Reason::CLUSTER_PAUSED];
+const SUSPENDED: &[Reason] = &[
+    Reason::HIBERNATED,
+    Reason::PAUSED,
+    Reason::CLUSTER_HIBERNATED,
+    Reason::CLUSTER_PAUSED,
+];
 /// A pod that cannot start may be waiting for an autoscaler or a registry. It gets as long as a Deployment's default progress deadline.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 

@@ -25,10 +25,12 @@ fn the_authority_is_rotated_under_load() -> Result<()> {
         let old = namespace.secret("trusted-ca")?["tls.crt"].clone();
         if is_lost {
             namespace.kubectl(&["delete", "secret", "trusted-ca"])?;
+        } else {
+            namespace.patch(
+                CLUSTER,
+                &json!({ "spec": { "maintenance": { "trustRotatedAt": now.trim() } } }).to_string(),
+            )?;
         }
-        // Taking the field out is an edit, after which the Secrets are read at once.
-        let request = json!({ "spec": { "maintenance": { "trustRotatedAt": (!is_lost).then_some(now.trim()) } } });
-        namespace.patch(CLUSTER, &request.to_string())?;
         let took = wait::until_true("only a new authority is trusted", PATIENCE, || {
             let new = &namespace.secret("trusted-ca")?["tls.crt"];
             Ok(*new != old && namespace.secret("trusted-peer-tls")?["ca.crt"] == *new && namespace.condition(CLUSTER, "Ready", "True")?)

@@ -31,8 +31,8 @@ const NUDGES: (u8, Duration) = (3, Duration::from_secs(5));
 pub struct Known {
     /// As found last.
     pub status: Option<TrustStatus>,
-    /// The generation of the spec at that time.
-    pub generation: Option<i64>,
+    /// What the spec asked for at that time.
+    asked: (Option<i64>, bool),
     /// The files that pods were nudged for, how often, and when last.
     nudged: Option<(Trust, u8, Instant)>,
 }
@@ -40,13 +40,19 @@ pub struct Known {
 impl Known {
     /// Whether the Secrets need no look before their usual one.
     pub fn is_calm(&self, observed: &Observed) -> bool {
-        self.generation == observed.cluster.metadata.generation && !self.is_rotating(observed)
+        self.asked == asked(observed) && !self.is_rotating(observed)
     }
 
     pub fn is_rotating(&self, observed: &Observed) -> bool {
         let status = self.status.as_ref().or(observed.status.trust.as_ref());
         status.is_some_and(|status| status.rotation.is_some())
     }
+}
+
+/// The generation, and whether the moment of `maintenance.trustRotatedAt` has come.
+fn asked(observed: &Observed) -> (Option<i64>, bool) {
+    let moment = observed.cluster.spec.maintenance.trust_rotated_at.as_ref();
+    (observed.cluster.metadata.generation, moment.is_some_and(|at| at.0 <= observed.now))
 }
 
 /// What the pods of all shards have loaded. One without a node has mounted nothing.
@@ -75,7 +81,7 @@ pub async fn follow(context: &Context, observed: &Observed, evidence: &Evidence,
     let ends = [&evidence.peer, &evidence.operator]
         .into_iter()
         .filter_map(|leaf| Some(leaf.certificate()?.expires));
-    known.generation = observed.cluster.metadata.generation;
+    known.asked = asked(observed);
     known.status = ends.min().map(|end| TrustStatus {
         authority_expires_at: time(evidence.authority.expires),
         certificates_expire_at: time(end),

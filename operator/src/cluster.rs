@@ -132,7 +132,7 @@ fn is_waiting(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, n
             Kind::Transient | Kind::Conflict => Err(error),
         };
     }
-    if cluster.spec.maintenance.paused {
+    if cluster.spec.maintenance.paused || outcome.step == Some(Step::Hibernate) {
         // Nothing is done, whatever is to be done.
         return Ok(false);
     }

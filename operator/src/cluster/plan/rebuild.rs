@@ -6,10 +6,8 @@
 use kvfleet_api::admin::{self, MemberReport, MemberState, Role};
 use kvfleet_crds::cluster::{RebuildPhase, RebuildSource, RebuildStatus};
 
-use crate::cluster::{
-    observe::{Member, Observed, members::primary, set},
-    shard::shard,
-};
+use crate::cluster::observe::{Member, Observed, members::primary, set};
+use crate::cluster::shard::shard;
 
 const TERM_STEP: u64 = admin::Rebuild::TERM_STEP;
 

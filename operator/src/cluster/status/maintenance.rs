@@ -9,14 +9,12 @@ use kvfleet_crds::{
 };
 
 use super::rebuild;
-use crate::cluster::{
-    observe::{
-        Member, Observed,
-        hibernation::{self, Phase},
-    },
-    outcome::Outcome,
-    plan::Step,
+use crate::cluster::observe::{
+    Member, Observed,
+    hibernation::{self, Phase},
 };
+use crate::cluster::outcome::Outcome;
+use crate::cluster::plan::Step;
 
 const ASLEEP: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
 

@@ -8,7 +8,9 @@ use kvfleet_crds::{
     conditions::{ConditionType, Reason, find},
 };
 
-use crate::cluster::{observe::Observed, plan::rebuild::Act, shard::shard};
+use crate::cluster::observe::Observed;
+use crate::cluster::plan::rebuild::Act;
+use crate::cluster::shard::shard;
 
 pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
     let before = shard(&observed.status);

@@ -8,7 +8,10 @@ use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{group::Group, rollout};
-use crate::cluster::observe::{Heard, Member, Observed, pod_state::PodState};
+use crate::cluster::{
+    observe::{Heard, Member, Observed, pod_state::PodState},
+    shard::shard,
+};
 
 /// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
 /// is added. After that the group gets its redundancy back.
@@ -28,14 +31,18 @@ pub(super) fn expendable(observed: &Observed, spec_hash: &str) -> Vec<String> {
             .is_some_and(|pod| matches!(pod.state, PodState::Blocked(_)) && !pod.deleting)
     };
     let members = || observed.members.iter();
-    let is_needed = members().count() < 3 || members().filter(|member| !member.is_pod_ready()).count() > 1;
+    let votes = |member: &Member| {
+        shard(&observed.status).is_some_and(|shard| shard.members.iter().any(|known| known.voter && known.pod == member.pod))
+    };
+    let voters = || members().filter(|member| votes(member));
+    let is_short = voters().count() < 3 || voters().filter(|member| !member.is_pod_ready()).count() > 1;
     let is_over = rollout::stuck(observed).is_some_and(|stuck| rollout::age(observed, stuck.since.0) >= TRIAL_SECONDS);
     let has_failed = |member: &&Member| {
         let never_ran = member.seen.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
         let is_free = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
         let is_down = is_blocked(member) || is_overdue(observed, member);
         // A process that runs may be replaying a long log, and gets all of its time.
-        is_of(member, spec_hash) && is_free && is_down && (is_over || (is_needed && (never_ran || is_blocked(member))))
+        is_of(member, spec_hash) && is_free && is_down && (is_over || (is_short && votes(member) && (never_ran || is_blocked(member))))
     };
     let earlier = stuck(observed, &good.hash).filter(|member| !is_of(member, spec_hash));
     earlier.chain(members().filter(has_failed)).map(name).collect()

@@ -139,3 +139,13 @@ fn an_eviction_that_does_not_show_yet_counts() {
     world.look(ALL);
     assert_eq!(world.group.len(), 5);
 }
+
+/// One edit scales out and changes the template, and the new pods have to wait for an autoscaler.
+#[test]
+fn pods_that_have_no_vote_yet_are_not_taken_back_early() {
+    let mut world = World::running(3);
+    world.edit(|spec| spec.replicas = 5);
+    world.tag("blocked");
+    world.run(30);
+    assert_eq!(world.tags(), [OLD, OLD, OLD, "blocked", "blocked"]);
+}

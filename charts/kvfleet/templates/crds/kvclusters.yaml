@@ -841,7 +841,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                   scanItems:
                     default: 100
                     description: How many records a page of a scan holds when the request names no `limit`, from 1 to 1000. Default 100.
@@ -885,6 +885,17 @@ spec:
                   paused: false
                 description: Switches for a person who works on the cluster.
                 properties:
+                  fencedMembers:
+                    description: |-
+                      Pods that are taken out of service, for example to inspect them: fewer than half of `replicas`.
+
+                      A fenced member is not ready, hands leadership on, and is not restarted. It still replicates and votes. Rollouts and drains of its shard wait meanwhile.
+                    items:
+                      maxLength: 63
+                      type: string
+                    maxItems: 3
+                    type: array
+                    x-kubernetes-list-type: set
                   hibernated:
                     default: false
                     description: |-
@@ -931,14 +942,14 @@ spec:
                         maxLength: 32
                         type: string
                         x-kubernetes-validations:
-                        - message: give a duration from 1m to 168h, such as 4h
-                          rule: self.matches('^([0-9]{1,6}(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                        - message: 'maintenance.window.duration must be a duration from 1m to 168h, written as numbers with units: 500ms, 30s, 1h30m'
+                          rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
                       schedule:
                         description: 'When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT` is 02:00 each Saturday.'
                         maxLength: 128
                         type: string
                         x-kubernetes-validations:
-                        - message: give five cron fields (minute, hour, day of the month, month, day of the week), such as 0 2 * * SAT
+                        - message: 'maintenance.window.schedule must be five cron fields (minute, hour, day of the month, month, day of the week): 0 2 * * SAT'
                           rule: self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')
                       timeZone:
                         description: The IANA time zone of the schedule, such as Europe/Berlin. Default UTC.
@@ -1369,7 +1380,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('32Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('32Mi')) <= 0
                   electionTimeout:
                     default: 900ms
                     description: |-
@@ -1558,7 +1569,7 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                          rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                          rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                     required:
                     - max
                     type: object
@@ -1611,7 +1622,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                   storageClassName:
                     description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
                     maxLength: 253
@@ -1633,7 +1644,7 @@ spec:
                   rule: self.engine != 'memory' || (self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')
                 - fieldPath: .size
                   message: 'storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it'
-                  rule: self.engine != 'memory' || !(string(self.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.size))) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
+                  rule: self.engine != 'memory' || !(string(self.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.size))) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
                 - fieldPath: .size
                   message: 'storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want'
                   rule: self.engine != 'memory' || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) <= 0
@@ -1642,7 +1653,7 @@ spec:
                   rule: self.engine != 'memory' || !has(self.autoGrow)
                 - fieldPath: .autoGrow.max
                   message: 'storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out'
-                  rule: '!has(self.autoGrow) || !(string(self.size).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.size))) || !(string(self.autoGrow.max).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.autoGrow.max))) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
+                  rule: '!has(self.autoGrow) || !(string(self.size).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.size))) || !(string(self.autoGrow.max).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.autoGrow.max))) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
               tenancy:
                 description: Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
                 properties:
@@ -1724,7 +1735,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1751,13 +1762,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1773,7 +1784,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1789,7 +1800,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1843,7 +1854,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1870,13 +1881,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1892,7 +1903,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1908,7 +1919,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -2458,10 +2469,13 @@ spec:
         x-kubernetes-validations:
         - fieldPath: .spec.resources
           message: 'resources.requests.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
         - fieldPath: .spec.resources
           message: 'resources.limits.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+        - fieldPath: .spec.maintenance.fencedMembers
+          message: 'maintenance.fencedMembers must name fewer than half of replicas, so that a majority serves: name fewer pods'
+          rule: '!has(self.spec.maintenance.fencedMembers) || size(self.spec.maintenance.fencedMembers) * 2 < self.spec.replicas'
         - fieldPath: .spec.maintenance.hibernated
           message: 'maintenance.hibernated cannot be true with storage.engine memory, because the data would go with the pods: leave it out'
           rule: self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated
@@ -2471,7 +2485,7 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more'
           reason: FieldValueForbidden
-          rule: '!(string(self.spec.storage.size).matches(r''^\d{1,18}([A-Zek](i|\d\d?)?)?$'') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
+          rule: '!(string(self.spec.storage.size).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
         - message: 'metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending with a letter or digit, because the names of pods and Services are made from it'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
         - message: 'metadata.name may not end in -peers, -primary or -s and a number: another cluster''s Services and pods may have that name'

@@ -161,7 +161,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
                   maxFeeds:
                     description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                     format: int64
@@ -188,13 +188,13 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
                   maxValueSize:
                     description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
                 type: object
               quota:
                 description: How much the tenant may store.
@@ -210,7 +210,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
                 type: object
               rateLimit:
                 description: How much the tenant may send.
@@ -226,7 +226,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-Zek](i|\d\d?)?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
                   requestsPerSecond:
                     description: |-
                       Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.

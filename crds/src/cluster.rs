@@ -282,7 +282,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<Rebuild>,
 
-    /// While true, this KvCluster and its namespace cannot be deleted. Default false.
+    /// While true, this KvCluster, its volume claims and its namespace cannot be deleted. Default false.
     #[serde(default)]
     pub deletion_protection: bool,
 }

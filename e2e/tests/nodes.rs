@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
     kubectl, manifest,
     namespace::{Namespace, PATIENCE},
-    probe::{Credentials, Probe},
+    probe::{Credentials, Probe, UNTIL_ENDED},
     wait,
 };
 
@@ -35,25 +35,35 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let nodes = namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?;
     assert_eq!(nodes.split(' ').collect::<BTreeSet<_>>().len(), 3, "a host each: {nodes}");
 
-    let load = probe.load(&acme, "drain", 2, 15)?;
+    let mut load = probe.load(&acme, "drain", 2, UNTIL_ENDED)?;
     drain(&namespace)?;
+    load.end();
     let report = load.report()?;
     println!("a node drained under load: {report:?}");
     report.assert_sound();
 
-    // Kubernetes takes 40 to 60 s to remove the pods of a deleted node.
-    let load = probe.load(&acme, "loss", 1, 60)?;
+    // Kubernetes takes 40 to 60 s to remove the pods of a deleted node. What is written at full speed for so long takes minutes to read back.
+    set_rate(&namespace, 200)?;
+    let mut load = probe.load(&acme, "loss", 4, UNTIL_ENDED)?;
     lose(&namespace)?;
+    load.end();
+    set_rate(&namespace, 1_000_000)?;
     let report = load.report()?;
     println!("a node lost under load: {report:?}");
     report.assert_sound();
     Ok(())
 }
 
+fn set_rate(namespace: &Namespace, requests: u32) -> Result<()> {
+    let change = serde_json::json!({ "spec": { "rateLimit": { "requestsPerSecond": requests } } });
+    namespace.patch("tenant/acme", &change.to_string())?;
+    namespace.ready("tenant/acme").map(drop)
+}
+
 /// Leaves the workers empty, and the control plane closed to members.
 fn gather_on_the_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
     kubectl::run(&["taint", "nodes", CONTROL_PLANE, &format!("{TAINT}-")])?;
-    let everything = ["--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
+    let everything = ["--force", "--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
     kubectl::run(&[&["drain", WORKERS, "--grace-period=3", "--timeout=90s"][..], &everything].concat())?;
     let probe = Probe::start(namespace)?;
     for system in ["kube-system", "local-path-storage", "kvfleet-system"] {

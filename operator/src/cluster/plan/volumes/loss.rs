@@ -65,7 +65,9 @@ fn replacement(evidence: &Evidence, volume: &Volume, loss: &Loss) -> Act {
     }
     let serves =
         group.members.iter().any(|member| member.pod == *pod && member.heard) || place.is_some_and(|place| place.is(|run| run.ready));
-    if serves && let Err(blocked) = Budget::of(evidence).may_lose(pod) {
+    // A fenced member is kept for a person to look at, even when it is down.
+    let is_guarded = serves || evidence.fenced.contains(pod);
+    if is_guarded && let Err(blocked) = Budget::of(evidence).may_lose(pod) {
         return Act::Wait(format!("the replacement of {pod} waits {blocked}"));
     }
     match loss {

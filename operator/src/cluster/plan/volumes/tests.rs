@@ -150,6 +150,9 @@ fn members_on_deleted_claims_go_one_at_a_time() {
     assert_eq!(act(&seen), Some(Act::Evict("p1".to_owned())));
     stop(&mut seen, 1);
     assert_eq!(act(&seen), Some(Act::DeletePod("p1".to_owned())));
+    seen.fenced = names(&["p1"]);
+    waits(&seen, "fencedMembers");
+    seen.fenced.clear();
     seen.volumes.wanted[1].loss = None;
     waits(&seen, "until p1 is ready");
 }

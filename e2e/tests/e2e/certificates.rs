@@ -18,7 +18,7 @@ fn the_authority_is_rotated_under_load() -> Result<()> {
     let (probe, acme) = probe::store(&namespace, "trusted", 3, "")?;
     let containers = || namespace.field_of_pods("app.kubernetes.io/instance=trusted", ".status.containerStatuses[0].containerID");
     let before = containers()?;
-    let load = probe.load(&acme, "trust", 2, 20)?;
+    let mut load = probe.load(&acme, "trust", 2, probe::UNTIL_ENDED)?;
     let now = String::from_utf8(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?.stdout)?;
 
     for is_lost in [false, true] {
@@ -37,6 +37,7 @@ fn the_authority_is_rotated_under_load() -> Result<()> {
         })?;
         println!("rotated in {took:?}");
     }
+    load.end();
     let report = load.report()?;
     report.assert_sound();
     assert_eq!(report.failed, 0, "{report:?}");

@@ -15,7 +15,7 @@ fn a_hibernated_cluster_wakes_as_it_was() -> Result<()> {
     let (probe, acme) = probe::store(&namespace, "sleepy", 3, "")?;
     let claims = || namespace.kubectl(&["get", "pvc", "-o", "jsonpath={.items[*].metadata.uid}"]);
     let before = (namespace.voters("sleepy")?, claims()?);
-    let load = probe.load(&acme, "sleepy", 2, 25)?;
+    let mut load = probe.load(&acme, "sleepy", 2, probe::UNTIL_ENDED)?;
 
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
     namespace.told(CLUSTER, "Progressing", "Hibernated", PATIENCE)?;
@@ -32,6 +32,7 @@ fn a_hibernated_cluster_wakes_as_it_was() -> Result<()> {
     })?;
     namespace.ready("tenant/acme")?;
     assert_eq!((namespace.voters("sleepy")?, claims()?), before);
+    load.end();
     load.report()?.assert_sound();
     Ok(())
 }

@@ -9,33 +9,31 @@ use serde_json::json;
 
 const CLUSTER: &str = "kvcluster/phoenix";
 
-/// Deletes the volumes of both followers. The primary has every acknowledged write, so the oracle may ask for all of them.
-fn lose_majority(namespace: &Namespace) -> Result<String> {
+fn followers(namespace: &Namespace) -> Result<Vec<String>> {
     let primary = namespace.primary("phoenix")?;
-    let followers = namespace.voters("phoenix")?.into_keys().filter(|pod| *pod != primary);
-    let objects: Vec<String> = followers
-        .flat_map(|pod| [format!("pvc/data-{pod}"), format!("pod/{pod}")])
-        .collect();
-    let arguments: Vec<&str> = ["delete", "--wait=false"]
-        .into_iter()
-        .chain(objects.iter().map(String::as_str))
-        .collect();
-    namespace.kubectl(&arguments)?;
-    assert!(
-        namespace
-            .told(CLUSTER, "Available", "QuorumLost", PATIENCE)?
-            .message
-            .contains("spec.rebuild")
-    );
-    Ok(primary)
+    Ok(namespace.voters("phoenix")?.into_keys().filter(|pod| *pod != primary).collect())
 }
 
+/// The primary survives, so the oracle may ask for every acknowledged write. Both followers return with their data: a majority of the old
+/// group.
 #[test]
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;
     let (probe, acme) = probe::store(&namespace, "phoenix", 3, "")?;
-    let load = probe.load(&acme, "phoenix", 2, 30)?;
-    let survivor = lose_majority(&namespace)?;
+    let mut load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
+    let (survivor, lost) = (namespace.primary("phoenix")?, followers(&namespace)?);
+    for pod in &lost {
+        namespace.kubectl(&["set", "image", &format!("pod/{pod}"), "kvnode=localhost/absent:0"])?;
+    }
+    wait::until_true("both followers have stopped", PATIENCE, || {
+        let running = namespace.field_of_pods(
+            "app.kubernetes.io/instance=phoenix",
+            ".status.containerStatuses[0].state.running.startedAt",
+        )?;
+        Ok(running.split_whitespace().count() == 1)
+    })?;
+    let loss = namespace.told(CLUSTER, "Available", "QuorumLost", PATIENCE)?;
+    assert!(loss.message.contains("spec.rebuild"), "{loss:?}");
     let ask = |id: &str| {
         let rebuild = json!({ "survivors": [survivor], "acknowledgeDataLoss": id });
         namespace.patch(CLUSTER, &json!({ "spec": { "rebuild": rebuild } }).to_string())
@@ -53,13 +51,22 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
         Ok(namespace.condition(CLUSTER, "Ready", "True")? && namespace.voters("phoenix")?.len() == 3)
     })?;
     println!("rebuilt in {took:?}");
+    for pod in &lost {
+        assert!(
+            namespace.kubectl(&["logs", pod])?.contains("rebuilt without it"),
+            "{pod} was not fenced"
+        );
+    }
     namespace.ready("tenant/acme")?;
+    load.end();
     load.report()?.assert_sound();
     let record = || namespace.field(CLUSTER, ".status.shards[0].rebuild");
     let completed = record()?;
     assert!(completed.contains("Completed"), "{completed}");
 
-    lose_majority(&namespace)?;
+    for pod in followers(&namespace)? {
+        namespace.kubectl(&["delete", "--wait=false", &format!("pvc/data-{pod}"), &format!("pod/{pod}")])?;
+    }
     namespace.told(CLUSTER, "Degraded", "FormationLost", PATIENCE)?;
     assert_eq!(record()?, completed, "the field that was left in the manifest did nothing");
     Ok(())

@@ -150,10 +150,10 @@ impl Error {
 
 /// An error with all its causes, for a log line or a condition.
 pub fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
+    let mut text = words(error);
     let mut source = error.source();
     while let Some(cause) = source {
-        let cause_text = cause.to_string();
+        let cause_text = words(cause);
         // Some foreign errors repeat their cause in their own text.
         if !text.contains(&cause_text) {
             text.push_str(": ");
@@ -164,6 +164,12 @@ pub fn chain(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// kube prints a refusal of the API server with a dump of its whole answer, which is no text for a condition.
+fn words(error: &dyn std::error::Error) -> String {
+    let status = error.source().and_then(|source| source.downcast_ref::<Box<kube::core::Status>>());
+    status.map_or_else(|| error.to_string(), ToString::to_string)
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -172,6 +178,12 @@ mod tests {
     fn answered(json: serde_json::Value) -> Error {
         let status: kube::core::Status = serde_json::from_value(json).unwrap();
         Error::kubernetes("apply RoleBinding a/b")(kube::Error::Api(Box::new(status)))
+    }
+
+    #[test]
+    fn a_refusal_is_told_once_and_in_words() {
+        let refused = answered(serde_json::json!({ "code": 403, "reason": "Forbidden", "message": "exceeded quota" }));
+        assert_eq!(chain(&refused), "cannot apply RoleBinding a/b: exceeded quota: Forbidden");
     }
 
     #[test]

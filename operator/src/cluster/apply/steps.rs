@@ -66,6 +66,10 @@ pub async fn take(
     if is_formed && outcome.settings.is_none() {
         outcome.settings = settings::in_force(observed, &notes.settings).err();
     }
+    // This look decided nothing about a group that runs, so it must not end in Ready.
+    if steps.contains(&Step::MarkFormed) {
+        outcome.settings = Some(Error::Waits("the group is formed, and gets its settings next".to_owned()));
+    }
     if is_prepared && observed.shard == 0 {
         going = going.and(Box::pin(objects::publish(context, &objects)).await);
     }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use futures::future::try_join_all;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -38,35 +39,37 @@ pub enum Workflow {
     Deletion,
 }
 
-pub const LIFE: &[Workflow] = &[
-    Workflow::Formation,
-    Workflow::TenantsCome,
-    Workflow::Settings,
-    Workflow::ScaleOut,
-    Workflow::ScaleIn,
-    Workflow::Rollout,
-    Workflow::Replacement,
-    Workflow::Growth,
-    Workflow::Rotation,
-    Workflow::Hibernation,
-    Workflow::Waking,
-    Workflow::Rebuild,
-    Workflow::Shards,
-    Workflow::TenantsGo,
-    Workflow::Deletion,
-];
+/// Several short lives, which run side by side, in place of a long one.
+pub const LIVES: [&[Workflow]; 4] = {
+    use Workflow::*;
+    [
+        &[Formation, TenantsCome, ScaleOut, ScaleIn, TenantsGo],
+        &[Formation, TenantsCome, Rollout, Replacement, Growth],
+        &[Formation, TenantsCome, Hibernation, Waking, Rebuild],
+        &[Formation, TenantsCome, Settings, Shards, Rotation, Deletion],
+    ]
+};
+
+/// Goes through the life that belongs to this number, each workflow to the fixed point of the undisturbed run.
+pub async fn live(fleet: &Fleet, number: usize) -> Result<()> {
+    let (run, life) = (Run::new(fleet, number as u64).await?, number % LIVES.len());
+    for workflow in LIVES[life] {
+        fleet.crash_points.forget().await;
+        workflow.go_through(&run, life).await?;
+    }
+    Ok(())
+}
 
 impl Workflow {
-    /// Goes through it, to the fixed point of the undisturbed run.
-    pub async fn go_through(self, run: &Run<'_>) -> Result<()> {
+    async fn go_through(self, run: &Run<'_>, life: usize) -> Result<()> {
         let mut undisturbed = UNDISTURBED.subscribe();
         let steps = async {
             self.begin(run).await?;
             run.until(&self.goal()).await?;
             let known = undisturbed
-                .wait_for(|points| points.contains_key(&self))
+                .wait_for(|points| points.contains_key(&(life, self)))
                 .await
-                .map(|points| points[&self].clone());
+                .map(|points| points[&(life, self)].clone());
             let point = known?.map_err(|error| anyhow!("the undisturbed run failed: {error}"))?;
             run.until_at(self.goal(), &point).await
         };
@@ -119,8 +122,10 @@ impl Workflow {
             Workflow::Deletion => {
                 run.give_up(POD);
                 run.delete(CLUSTER, PROD).await?;
-                run.delete(TENANT, "late").await?;
-                run.delete(TENANT, "acme").await
+                for tenant in ["acme", "retained", "erased", "late"] {
+                    run.delete(TENANT, tenant).await?;
+                }
+                Ok(())
             }
         }
     }
@@ -194,7 +199,7 @@ fn only_data_is_left(site: &Site) -> Result<()> {
     Ok(())
 }
 
-type Points = watch::Sender<BTreeMap<Workflow, Result<FixedPoint, String>>>;
+type Points = watch::Sender<BTreeMap<(usize, Workflow), Result<FixedPoint, String>>>;
 
 /// One run for all tests, beside the first that needs it.
 static UNDISTURBED: LazyLock<Points> = LazyLock::new(Points::default);
@@ -206,8 +211,8 @@ pub fn beside_undisturbed(test: impl Future<Output = Result<()>>) -> Result<()> 
     let record = || {
         let ended = std::panic::catch_unwind(|| runtime().block_on(record())).unwrap_or_else(|_| Err(anyhow!("it panicked")));
         let Err(error) = ended else { return };
-        for workflow in LIFE {
-            UNDISTURBED.send_modify(|points| _ = points.entry(*workflow).or_insert_with(|| Err(format!("{error:#}"))));
+        for step in (0..LIVES.len()).flat_map(|life| LIVES[life].iter().map(move |workflow| (life, *workflow))) {
+            UNDISTURBED.send_modify(|points| _ = points.entry(step).or_insert_with(|| Err(format!("{error:#}"))));
         }
     };
     std::thread::scope(|scope| {
@@ -218,11 +223,15 @@ pub fn beside_undisturbed(test: impl Future<Output = Result<()>>) -> Result<()> 
 
 async fn record() -> Result<()> {
     let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::new(&fleet, 0).await?;
-    for workflow in LIFE {
+    try_join_all((0..LIVES.len()).map(|life| record_life(&fleet, life))).await.map(drop)
+}
+
+async fn record_life(fleet: &Fleet, life: usize) -> Result<()> {
+    let run = Run::new(fleet, life as u64).await?;
+    for workflow in LIVES[life] {
         workflow.begin(&run).await?;
         let point = run.fixed_point(workflow.goal()).await?;
-        UNDISTURBED.send_modify(|points| _ = points.insert(*workflow, Ok(point)));
+        UNDISTURBED.send_modify(|points| _ = points.insert((life, *workflow), Ok(point)));
     }
     Ok(())
 }

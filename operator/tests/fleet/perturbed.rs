@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::{
     expected::converged,
     fleet::{Fleet, Route},
-    life::{LIFE, beside_undisturbed},
+    life::{beside_undisturbed, live},
     objects::TENANT,
     run::Run,
     sizes::{has_bars, seeded, size},
@@ -20,17 +20,10 @@ const SIDE_BY_SIDE: usize = 20;
 #[test]
 fn faults_of_the_api_server_lead_to_the_same_fixed_point() -> Result<()> {
     beside_undisturbed(async {
-        let (fleet, runs) = (Fleet::start(Route::Proxied).await?, size("KVFLEET_RUNS", 2));
+        let (fleet, runs) = (Fleet::start(Route::Proxied).await?, size("KVFLEET_RUNS", 4));
         fleet.proxy.faults.lock().unwrap().random = Some(seeded());
-        let live = async |number| {
-            let run = Run::new(&fleet, number).await?;
-            for workflow in LIFE {
-                workflow.go_through(&run).await?;
-            }
-            anyhow::Ok(())
-        };
-        stream::iter(0..runs)
-            .map(|number| live(number))
+        stream::iter(0..usize::try_from(runs)?)
+            .map(|number| live(&fleet, number))
             .buffer_unordered(SIDE_BY_SIDE)
             .try_collect::<()>()
             .await?;

@@ -70,10 +70,10 @@ impl Operator {
 
     /// The last lines of its log, without those of other namespaces.
     pub fn log_of(&self, namespace: &str) -> String {
-        let (log, quoted) = (std::fs::read_to_string(&self.log).unwrap_or_default(), format!("\"{namespace}\""));
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<_> = log
             .lines()
-            .filter(|line| line.contains(&quoted) || !line.contains("\"namespace\""))
+            .filter(|line| line.contains(namespace) || !line.contains("run-") && !line.contains("kube_client"))
             .collect();
         lines[lines.len().saturating_sub(20)..].join("\n")
     }

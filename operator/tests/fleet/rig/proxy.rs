@@ -97,7 +97,7 @@ impl Proxy {
             }
         }
         let response = match is_write && !uri.contains("/leases") {
-            true => self.crash_points.pass(sender, target, &body, forward).await??,
+            true => self.crash_points.pass(sender, target.clone(), &body, forward).await??,
             false => forward.await?,
         };
         let code = response.status().as_u16();
@@ -119,7 +119,10 @@ impl Proxy {
             self.lists.lock().unwrap().insert(uri, body.clone());
         } else if matches!(code, 403 | 422) {
             let status: serde_json::Value = serde_json::from_slice(&body)?;
-            self.refused.lock().unwrap().insert(format!("{uri}: {}", status.text("/message")));
+            self.refused
+                .lock()
+                .unwrap()
+                .insert(format!("{target}: {}", status.text("/message")));
         }
         Ok(Response::from_parts(head, Full::new(body).boxed_unsync()))
     }

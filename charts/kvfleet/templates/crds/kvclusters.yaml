@@ -677,7 +677,7 @@ spec:
                   rule: '!(has(self.privileged) && self.privileged) && !(has(self.allowPrivilegeEscalation) && self.allowPrivilegeEscalation) && !(has(self.capabilities) && has(self.capabilities.add) && size(self.capabilities.add) > 0)'
               deletionProtection:
                 default: false
-                description: While true, this KvCluster and its namespace cannot be deleted. Default false.
+                description: While true, this KvCluster, its volume claims and its namespace cannot be deleted. Default false.
                 type: boolean
               expiry:
                 default:

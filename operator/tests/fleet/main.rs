@@ -18,4 +18,5 @@ mod rig;
 mod run;
 mod scale;
 mod sizes;
+mod tenants;
 mod world;

@@ -56,6 +56,9 @@ pub fn call(site: &mut Site, process: &Process, head: &Parts, body: &Value) -> A
             .get(*name)
             .cloned()
             .map_or_else(|| refuse(Code::RouteNotFound, "no such tenant"), Ok),
+        ("PUT", ["tenants", _]) if site.knows_no_overlap && body.get("previousCredentialIssuedAt").is_some() => {
+            refuse(Code::InvalidBody, "unknown field `previousCredentialIssuedAt`")
+        }
         ("PUT", ["tenants", name]) => {
             let answer = put_tenant(group, name, body);
             if site.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {

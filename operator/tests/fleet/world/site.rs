@@ -43,6 +43,8 @@ pub struct Site {
     pub erasable: HashSet<String>,
     /// The uids and generations for which Ready was seen.
     pub said_ready: HashSet<(String, u64)>,
+    /// Whether the members are a program from before the overlap of credentials.
+    pub knows_no_overlap: bool,
     pub violations: BTreeSet<String>,
 }
 

@@ -26,6 +26,8 @@ use crate::{
 const RENEWALS: u32 = 6;
 /// How often within it a standby looks, and the holder tries again after a failure. A handover takes the duration and two of these.
 const POLLS: u32 = 24;
+/// For how long after the Lease has run out its holder still tries to renew it before it drops its caches.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Why the Lease is held no longer.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +80,7 @@ impl Holder {
     pub async fn acquire(&mut self, answered: impl Fn()) -> LeaseGuard {
         let mut told = None;
         loop {
-            let news = match self.attempt().await.inspect(|_| answered()) {
+            let news = match self.attempt(None).await.inspect(|_| answered()) {
                 Ok(Attempt::Held(begun)) => return LeaseGuard::new(self.duration, begun),
                 Ok(Attempt::HeldBy(holder)) => Ok(holder),
                 Err(error) => Err(chain(&error)),
@@ -94,24 +96,24 @@ impl Holder {
         }
     }
 
-    /// Renews until the Lease is lost.
+    /// Renews until the Lease is lost. While renewals fail the guard stops writes, but the term goes on for a while if no other replica
+    /// takes the Lease: listing everything again is the last thing that an overloaded API server needs.
     pub async fn keep(&mut self, guard: &LeaseGuard) -> LeaseError {
-        let mut pause = self.duration / RENEWALS;
+        let (mut pause, mut renewed) = (self.duration / RENEWALS, Instant::now());
         loop {
-            // After a slow renewal less is left.
-            tokio::time::sleep(pause.min(guard.remaining() / 2)).await;
-            if guard.check().is_err() {
+            tokio::time::sleep(pause).await;
+            if renewed.elapsed() > self.duration + PATIENCE {
                 return LeaseError::Expired;
             }
-            pause = match tokio::time::timeout(guard.remaining(), self.attempt()).await {
-                // A term has no gap: after one, the caches may lack what another replica did meanwhile.
-                Ok(Ok(Attempt::Held(begun))) if guard.check().is_ok() => {
+            let asked = Instant::now();
+            pause = match self.attempt(Some(guard)).await {
+                Ok(Attempt::Held(begun)) => {
                     guard.renew(begun);
-                    self.duration / RENEWALS
+                    renewed = asked;
+                    (self.duration / RENEWALS).saturating_sub(asked.elapsed())
                 }
-                Ok(Ok(Attempt::Held(_))) | Err(_) => return LeaseError::Expired,
-                Ok(Ok(Attempt::HeldBy(holder))) => return LeaseError::Taken { holder },
-                Ok(Err(error)) => {
+                Ok(Attempt::HeldBy(holder)) => return LeaseError::Taken { holder },
+                Err(error) => {
                     tracing::warn!(lease = self.name, error = %chain(&error), "cannot renew the lease");
                     self.duration / POLLS
                 }
@@ -136,7 +138,7 @@ impl Holder {
     }
 
     /// Takes or renews the Lease; otherwise says who has it.
-    async fn attempt(&mut self) -> Result<Attempt, kube::Error> {
+    async fn attempt(&mut self, term: Option<&LeaseGuard>) -> Result<Attempt, kube::Error> {
         let stored = self.api.get_opt(&self.name).await?;
         // Counted from after the answer: the rival may have renewed while the question was on its way.
         self.rival = rival(self.rival.take(), stored.as_ref(), &self.identity, Instant::now());
@@ -147,6 +149,10 @@ impl Holder {
         let mut lease = stored.unwrap_or_default();
         let old = lease.spec.take().unwrap_or_default();
         let is_mine = old.holder_identity.as_ref() == Some(&self.identity);
+        if !is_mine && term.is_some_and(|guard| guard.check().is_err()) {
+            // Another replica may have come and gone, and what this term remembers may be wrong.
+            return Ok(Attempt::HeldBy("another replica".to_owned()));
+        }
         let now = MicroTime(Timestamp::now());
         lease.metadata.name = Some(self.name.clone());
         lease.spec = Some(LeaseSpec {

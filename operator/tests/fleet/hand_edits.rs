@@ -93,11 +93,7 @@ async fn what_is_deleted_or_changed_by_hand_is_put_back() -> Result<()> {
             "prod-s0-1",
             json!({ "metadata": { "labels": { "kvfleet.dev/role": "primary" } } }),
         ),
-        (
-            SET,
-            "prod",
-            json!({ "metadata": { "annotations": { "kvfleet.dev/members": "1" } } }),
-        ),
+        (SET, "prod", json!({ "spec": { "updateStrategy": { "type": "RollingUpdate" } } })),
         (SET, "prod", json!({ "metadata": { "annotations": null } })),
     ];
     let secrets = vec![

@@ -21,6 +21,9 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;
     let (probe, acme) = probe::store(&namespace, "phoenix", 3, "")?;
     let mut load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
+    // Paused, because the operator would put the pods' image right.
+    namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
+    namespace.told(CLUSTER, "Progressing", "Paused", PATIENCE)?;
     let (survivor, lost) = (namespace.primary("phoenix")?, followers(&namespace)?);
     for pod in &lost {
         namespace.kubectl(&["set", "image", &format!("pod/{pod}"), "kvnode=localhost/absent:0"])?;
@@ -47,6 +50,9 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     );
 
     ask(&namespace.field(CLUSTER, ".status.clusterId")?)?;
+    let record = || namespace.field(CLUSTER, ".status.shards[0].rebuild");
+    wait::until_true("the request is accepted", PATIENCE, || Ok(record()?.contains("Accepted")))?;
+    namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":false}}}"#)?;
     let took = wait::until_true("three voters again", PATIENCE, || {
         Ok(namespace.condition(CLUSTER, "Ready", "True")? && namespace.voters("phoenix")?.len() == 3)
     })?;
@@ -60,7 +66,6 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     namespace.ready("tenant/acme")?;
     load.end();
     load.report()?.assert_sound();
-    let record = || namespace.field(CLUSTER, ".status.shards[0].rebuild");
     let completed = record()?;
     assert!(completed.contains("Completed"), "{completed}");
 

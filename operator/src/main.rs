@@ -8,6 +8,7 @@ use kvfleet_operator::{
     check,
     cluster::preview::preview,
     config::{Arguments, Command, Config},
+    error::chain,
     lift_finalizers, logging, run,
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -43,7 +44,10 @@ async fn main() -> anyhow::Result<()> {
             let namespace = namespace.unwrap_or_else(|| kubernetes.default_namespace.clone());
             let (client, config) = (kube::Client::try_from(kubernetes)?, Config::for_preview(common, arguments)?);
             tokio::select! {
-                steps = preview(&client, &config, &namespace, &manifest) => writeln!(std::io::stdout(), "{}", steps?)?,
+                steps = preview(&client, &config, &namespace, &manifest) => {
+                    let steps = steps.map_err(|error| anyhow::Error::msg(chain(&error)))?;
+                    writeln!(std::io::stdout(), "{steps}")?;
+                }
                 () = shutdown => anyhow::bail!("stopped before the plan was complete"),
             }
         }

@@ -8,10 +8,8 @@ use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{group::Group, rollout};
-use crate::cluster::{
-    observe::{Heard, Member, Observed, pod_state::PodState},
-    shard::shard,
-};
+use crate::cluster::observe::{Heard, Member, Observed, pod_state::PodState};
+use crate::cluster::shard::shard;
 
 /// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
 /// is added. After that the group gets its redundancy back.

@@ -8,11 +8,9 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
 
 use super::group::Group;
-use crate::cluster::{
-    observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated},
-    shard::shard,
-    window::Window,
-};
+use crate::cluster::observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated};
+use crate::cluster::shard::shard;
+use crate::cluster::window::Window;
 
 /// A new pod may be unschedulable for this long in an ordinary start, while its volume is bound.
 const BLOCKED_SECONDS: i64 = 10;

@@ -54,14 +54,13 @@ pub const LIVES: [&[Workflow]; 4] = {
 pub async fn live(fleet: &Fleet, number: usize) -> Result<()> {
     let (run, life) = (Run::new(fleet, number as u64).await?, number % LIVES.len());
     for workflow in LIVES[life] {
-        fleet.crash_points.forget().await;
         workflow.go_through(&run, life).await?;
     }
     Ok(())
 }
 
 impl Workflow {
-    async fn go_through(self, run: &Run<'_>, life: usize) -> Result<()> {
+    pub async fn go_through(self, run: &Run<'_>, life: usize) -> Result<()> {
         let mut undisturbed = UNDISTURBED.subscribe();
         let steps = async {
             self.begin(run).await?;

@@ -44,13 +44,6 @@ impl CrashPoints {
         });
     }
 
-    /// A new workflow begins: it dies again at a write that an earlier one made too.
-    pub async fn forget(&self) {
-        if let Some(armed) = self.armed.lock().await.as_mut() {
-            armed.died_after.clear();
-        }
-    }
-
     /// Returns how often it died.
     pub async fn disarm(&self) -> u64 {
         self.armed.lock().await.take().map_or(0, |armed| armed.deaths)

@@ -81,7 +81,8 @@ type Rule = fn(&Evidence) -> Option<Step>;
 
 /// In the order of their precedence. What the group gains by comes before what takes a member down.
 const RULES: &[Rule] = &[
-    |evidence| evidence.drift.settings.then_some(Step::Settings),
+    // During a rebuild there is no quorum to take them, and each attempt would run into its time limit.
+    |evidence| (evidence.drift.settings && evidence.rebuild.is_none()).then_some(Step::Settings),
     // Before any pod is deleted: it returns on what the set holds.
     set,
     // No rule may take stopped members for lost ones.

@@ -101,7 +101,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
             Ok(new.count() == count && namespace.condition(CLUSTER, "Ready", "True")?)
         })
     };
-    let load = probe.load(&acme, "claims", 1, 30)?;
+    let mut load = probe.load(&acme, "claims", 1, probe::UNTIL_ENDED)?;
 
     let begun = Instant::now();
     namespace.kubectl(&["delete", &format!("pvc/data-{primary}"), &format!("pod/{primary}"), "--wait=false"])?;
@@ -117,7 +117,10 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     }
     namespace.told(CLUSTER, "Degraded", "VolumeLost", PATIENCE)?;
     replaced(3)?;
-    load.report()?.assert_sound();
+    load.end();
+    let report = load.report()?;
+    println!("three volumes replaced under load: {report:?}");
+    report.assert_sound();
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }

@@ -3,10 +3,8 @@
 use kvfleet_api::admin::DiskRoom;
 use kvfleet_crds::conditions::{ConditionType, Reason, find};
 
-use crate::cluster::{
-    observe::{Member, Observed, volumes::Volumes},
-    plan::volumes::growth,
-};
+use crate::cluster::observe::{Member, Observed, volumes::Volumes};
+use crate::cluster::plan::volumes::growth;
 
 /// A volume is nearly full with less room than this, in percent of its size.
 const LOW: u64 = 10;

@@ -3,7 +3,7 @@
 //! In: [`Evidence`]. Out: an [`Act`], or none where no member is in a better place. Absent: the eviction, which is the drain's, within the
 //! PodDisruptionBudget.
 
-use super::Act;
+use super::act::Act;
 use crate::cluster::plan::evidence::Evidence;
 
 pub fn next(evidence: &Evidence) -> Option<Act> {

@@ -5,7 +5,7 @@
 
 use kvfleet_crds::cluster::AutoGrow;
 
-use super::Act;
+use super::act::Act;
 use crate::cluster::observe::volumes::{Volume, Volumes};
 
 const MEBI: u64 = 1 << 20;

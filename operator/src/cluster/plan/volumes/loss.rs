@@ -6,7 +6,7 @@
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::WhenScaled;
 
-use super::Act;
+use super::act::Act;
 use crate::cluster::{
     observe::volumes::{Loss, Volume},
     plan::{budget::Budget, evidence::Evidence, group::Group},

@@ -5,7 +5,7 @@ use kvfleet_crds::cluster::{AutoGrow, Formation, WhenScaled};
 
 use super::*;
 use crate::cluster::{
-    observe::volumes::Volume,
+    observe::volumes::{Loss, Volume},
     plan::{
         Step,
         evidence::{Evidence, Run},

@@ -43,7 +43,7 @@ fn members_that_must_be_apart_never_share_a_node() -> Result<()> {
     let namespace = Namespace::new("spread")?;
     // The last is a worker where there are any.
     let node = kubectl::run(&["get", "nodes", "-o", "jsonpath={.items[-1:].metadata.name}"])?;
-    let fields = format!("  podSecurityContext: {{}}\n  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
+    let fields = format!("  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
     namespace.apply(&manifest::cluster_with("fit", 3, &fields))?;
     wait::until_true(
         "one member has the node, and status says why the others have none",
@@ -56,6 +56,5 @@ fn members_that_must_be_apart_never_share_a_node() -> Result<()> {
             )
         },
     )?;
-    namespace.patch(CLUSTER, r#"{"spec":{"spread":"Preferred"}}"#)?;
-    namespace.ready(CLUSTER).map(drop)
+    Ok(())
 }

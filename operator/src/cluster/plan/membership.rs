@@ -213,6 +213,10 @@ fn is_beyond(evidence: &Evidence, member: &GroupMember) -> bool {
 fn surplus(evidence: &Evidence, group: &Group) -> Option<Act> {
     let beyond = group.members.iter().filter(|member| is_beyond(evidence, member));
     let next = beyond.min_by_key(|member| (member.voter, member.heard, member.caught_up, Reverse(member.ordinal)))?;
+    // After a rebuild the only voter may be in any pod. One that stays has to join first.
+    if next.voter && group.voters().all(|voter| is_beyond(evidence, voter)) {
+        return None;
+    }
     let missing = Budget::within(evidence, group).may_remove(|voter| is_beyond(evidence, voter)).err();
     match missing {
         Some(missing) if next.voter => Some(Act::Wait(format!(

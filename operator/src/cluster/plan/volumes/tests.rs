@@ -11,7 +11,7 @@ use crate::cluster::{
         evidence::{Evidence, Run},
         fixtures::{evidence, member},
         group::{Group, Running},
-        plan,
+        membership, plan,
     },
 };
 
@@ -250,4 +250,17 @@ fn leadership_moves_only_to_a_node_that_is_not_cordoned() {
     seen = with(&["p0"]);
     seen.volumes.surroundings.handed_over_lately = true;
     assert_eq!(act(&seen), None);
+}
+
+#[test]
+fn the_survivor_of_a_rebuild_is_scaled_away_only_after_another_has_joined() {
+    let mut seen = well(3);
+    (seen.desired, seen.leader) = (1, Some("p2".to_owned()));
+    seen.group.as_mut().unwrap().members = vec![member(2, 3, true)];
+    seen.places[0].heard = Some((9, MemberState::Blank));
+    let joins = membership::Act::AddLearner {
+        pod: "p0".to_owned(),
+        id: 9,
+    };
+    assert!(matches!(plan(&seen), Step::Change(change) if change.act == joins));
 }

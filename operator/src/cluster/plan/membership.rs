@@ -217,6 +217,17 @@ fn surplus(evidence: &Evidence, group: &Group) -> Option<Act> {
     if next.voter && group.voters().all(|voter| is_beyond(evidence, voter)) {
         return None;
     }
+    // A member that is alone cannot be given a new volume.
+    if let [last] = evidence.volumes.wanted.as_slice()
+        && let Some(loss) = &last.loss
+        && evidence.desired == 1
+        && next.voter
+    {
+        return Some(Act::Wait(format!(
+            "{} stays, because the only volume claim that would be left, {}, {loss}: set spec.replicas to 3 until it is replaced",
+            next.pod, last.claim
+        )));
+    }
     let missing = Budget::within(evidence, group).may_remove(|voter| is_beyond(evidence, voter)).err();
     match missing {
         Some(missing) if next.voter => Some(Act::Wait(format!(

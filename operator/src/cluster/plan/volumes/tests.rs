@@ -264,3 +264,13 @@ fn the_survivor_of_a_rebuild_is_scaled_away_only_after_another_has_joined() {
     };
     assert!(matches!(plan(&seen), Step::Change(change) if change.act == joins));
 }
+
+#[test]
+fn a_group_does_not_shrink_onto_a_claim_that_is_being_deleted() {
+    let mut seen = well(2);
+    seen.desired = 1;
+    seen.volumes.surplus = seen.volumes.wanted.split_off(1);
+    assert!(matches!(plan(&seen), Step::Change(change) if matches!(change.act, membership::Act::Remove { .. })));
+    seen.volumes.wanted[0].loss = Some(Loss::Deleted);
+    assert!(matches!(plan(&seen), Step::Change(change) if change.act.to_string().starts_with("p1 stays")));
+}

@@ -138,12 +138,20 @@ fn can_hold(cluster: &KvCluster, tenant: &Tenant) -> bool {
 /// The data is given up only after an uncached read.
 async fn cluster_exists(shared: &Shared, names: &Names) -> Result<bool, Error> {
     let (namespace, name) = &names.cluster;
+    if !can_name_a_cluster(name) {
+        return Ok(false);
+    }
     let api: Api<KvCluster> = Api::namespaced(shared.context.client.clone(), namespace);
     let live = api
         .get_metadata_opt(name)
         .await
         .map_err(Error::kubernetes(format!("read KvCluster {name}")))?;
     Ok(live.is_some())
+}
+
+/// `clusterRef.name` is free text, and goes into a URL unescaped: `?watch=true` would make a read that does not end.
+fn can_name_a_cluster(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 #[cfg(test)]
@@ -161,5 +169,13 @@ mod tests {
         ));
         acme.metadata.namespace = Some("other".to_owned());
         assert!(!is_its_data(&placed(), &Names::of(&acme)));
+    }
+
+    #[test]
+    fn a_cluster_name_cannot_change_the_request() {
+        assert!(can_name_a_cluster("prod-2"));
+        for name in ["?watch=true", "prod/status", "..", "a b", "%2f"] {
+            assert!(!can_name_a_cluster(name), "{name}");
+        }
     }
 }

@@ -18,6 +18,7 @@ use kvfleet_crds::{
 
 use super::{
     figures::Figure,
+    finalizer,
     members::Members,
     place::release,
     route::{self, availability},
@@ -94,7 +95,8 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
     }
     shared.turns.answered(cluster_key);
 
-    let tenants = context.caches.tenants(cluster_key);
+    let mut tenants = context.caches.tenants(cluster_key);
+    tenants.retain(|tenant| !is_left_to_others(tenant));
     let uids: HashSet<&str> = tenants.iter().filter_map(|tenant| tenant.metadata.uid.as_deref()).collect();
     let (owned, orphans): (Vec<_>, Vec<_>) = stored.iter().partition(|(_, stored)| uids.contains(stored.config.uid.as_str()));
     let figures = owned.iter().map(|(_, stored)| (stored.config.uid.clone(), Figure::of(stored)));
@@ -154,6 +156,11 @@ fn needs_a_look(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&Ten
     }
 }
 
+/// Deleted, and held only by the finalizers of others. It follows neither consent nor revocation any more, so it counts as gone.
+fn is_left_to_others(tenant: &Tenant) -> bool {
+    tenant.metadata.deletion_timestamp.is_some() && !finalizer::is_on(tenant)
+}
+
 /// A cache may lag behind, and access is not refused on a guess: the API server itself is asked. A tenant of a namespace that is
 /// not watched is left as it is.
 async fn is_gone(context: &Context, stored: &TenantStatus) -> Result<bool, Error> {
@@ -170,6 +177,7 @@ async fn is_gone(context: &Context, stored: &TenantStatus) -> Result<bool, Error
         .get_metadata_opt(name)
         .await
         .map_err(Error::kubernetes(format!("read Tenant {namespace}/{name}")))?;
+    let live = live.filter(|live| live.metadata.deletion_timestamp.is_none());
     Ok(live.and_then(|live| live.uid()).as_ref() != Some(&stored.config.uid))
 }
 
@@ -198,5 +206,14 @@ mod tests {
         assert!(!needs_a_look(&waiting, None, Some(&other)));
         assert!(needs_a_look(&waiting, None, None), "the name is free");
         assert!(!needs_a_look(&tenant("False", "ExceedsCeiling"), None, None));
+    }
+
+    #[test]
+    fn a_foreign_finalizer_keeps_no_deleted_tenant_in_service() {
+        let deleted = "deletionTimestamp: '2026-01-01T00:00:00Z'";
+        let is_left = |metadata: &str| is_left_to_others(&fixtures::tenant(metadata, ""));
+        assert!(is_left(&format!("{deleted}, finalizers: [example.org/stay]")));
+        assert!(!is_left(&format!("{deleted}, finalizers: [kvfleet.dev/tenant-data]")));
+        assert!(!is_left("finalizers: [example.org/stay]"));
     }
 }

@@ -75,6 +75,10 @@ pub async fn place(
     };
     // The finalizer is there before the data can be.
     if let Err(error) = finalizer::follow(&shared.context.client, tenant).await {
+        // The Tenant's owner can make that write fail, and must not escape a suspension by it.
+        if let (Some(cluster), Err(rejection)) = (&fetched.cluster, &fetched.consent) {
+            Box::pin(reject(shared, tenant, names, fetched, cluster, rejection.clone())).await?;
+        }
         return Some(Outcome::stopped(error, tenant, names));
     }
     let is_paused = |cluster: &KvCluster| cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();

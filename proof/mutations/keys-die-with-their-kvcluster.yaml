@@ -4,10 +4,10 @@ find: |2-
       if validated.when_deleted == WhenDeleted::Delete {
           return Vec::new();
       }
-      let prefix
+      let owner
 replace: |2-
       if validated.when_deleted != WhenDeleted::Delete {
           return Vec::new();
       }
-      let prefix
+      let owner
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::apply::secrets::tests"]

@@ -170,6 +170,7 @@ const STALLING: &[Reason] = &[
     Reason::FOREIGN_VOLUMES,
     Reason::FORMATION_LOST,
     Reason::INVALID_SPEC,
+    Reason::MEMBER_FENCED,
     Reason::NAMESPACE_NOT_ALLOWED,
     Reason::OBJECT_NOT_OWNED,
     Reason::REBUILD_REFUSED,
@@ -187,7 +188,9 @@ const SUSPENDED: &[Reason] = &[
     Reason::CLUSTER_HIBERNATED,
     Reason::CLUSTER_PAUSED,
 ];
-/// A pod that cannot start may be waiting for an autoscaler or a registry. It gets as long as a Deployment's default progress deadline.
+/// The reasons of Ready that an autoscaler, a registry or a node that returns may take away. They stall after the progress deadline.
+const MAY_PASS: &[Reason] = &[Reason::POD_BLOCKED, Reason::QUORUM_LOST, Reason::STORAGE_LOW];
+/// As a Deployment's by default.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 
 /// Whether a condition holds.
@@ -255,6 +258,11 @@ pub fn transition(previous: &[Condition], observations: Vec<Observation>, observ
         .chain(kstatus)
         .map(|observation| {
             let unchanged = find(previous, observation.type_).filter(|condition| condition.status == observation.status.as_str());
+            // The progress deadline counts from here.
+            let unchanged = unchanged.filter(|old| {
+                observation.type_ != ConditionType::RECONCILING
+                    || (old.reason == observation.reason.as_str() && old.observed_generation == observed_generation)
+            });
             Condition {
                 type_: observation.type_.as_str().to_owned(),
                 status: observation.status.as_str().to_owned(),
@@ -277,7 +285,7 @@ fn kstatus(previous: &[Condition], observations: &[Observation], generation: Opt
     let before = |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
     let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
     let has_lasted = before(ConditionType::STALLED).is_some() || before(ConditionType::RECONCILING).is_some_and(is_overdue);
-    let type_ = match STALLING.contains(&ready.reason) || (ready.reason == Reason::POD_BLOCKED && has_lasted) {
+    let type_ = match STALLING.contains(&ready.reason) || (MAY_PASS.contains(&ready.reason) && has_lasted) {
         true => ConditionType::STALLED,
         false => ConditionType::RECONCILING,
     };
@@ -345,6 +353,7 @@ mod tests {
         for (minute, generation, reason, expected) in [
             (0, 1, Reason::FORMING, Some("Reconciling")),
             (1, 1, Reason::POD_BLOCKED, Some("Reconciling")),
+            (10, 1, Reason::POD_BLOCKED, Some("Reconciling")),
             (11, 1, Reason::POD_BLOCKED, Some("Stalled")),
             (12, 1, Reason::POD_BLOCKED, Some("Stalled")),
             (13, 2, Reason::POD_BLOCKED, Some("Reconciling")),

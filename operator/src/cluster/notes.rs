@@ -34,6 +34,8 @@ pub struct Notes {
     pub claims: Option<ClaimsRead>,
     /// When each pod's process was last heard, and the pod's uid: no more entries than a cluster has places.
     pub heard: HashMap<String, (Option<String>, Instant)>,
+    /// When the group was found formed.
+    pub formed: Option<Instant>,
     /// Since when every pass has met trouble.
     pub troubled: Option<Instant>,
     /// Since when no look has shown a quorum.

@@ -30,6 +30,8 @@ pub struct Outcome {
     pub obstacles: Vec<Obstacle>,
     /// For how long every pass has met trouble of the kind that is not merely waited for.
     pub troubled_for: Duration,
+    /// Whether the group was formed a moment ago.
+    pub is_just_formed: bool,
     /// For how long no look has shown a leader and a quorum.
     pub unavailable_for: Duration,
 }

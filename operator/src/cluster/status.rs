@@ -40,6 +40,8 @@ use crate::runtime::context::Context;
 
 /// How often figures of use may move.
 const USAGE: Duration = Duration::from_secs(30);
+/// How long the pods of a new group may take to become ready.
+const FIRST_PROBES: Duration = Duration::from_secs(10);
 
 pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Time) -> KvClusterStatus {
     let cluster = observed.cluster.as_ref();
@@ -114,6 +116,10 @@ pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Ou
     observed.status = notes.status(&observed.cluster);
     let labelled = role_label::follow(context, observed).await;
     outcome.trouble = outcome.trouble.take().or(labelled.err());
+    if outcome.step == Some(Step::MarkFormed) {
+        notes.formed = Some(Instant::now());
+    }
+    outcome.is_just_formed = notes.formed.is_some_and(|at| at.elapsed() < FIRST_PROBES);
     outcome.troubled_for = notes.note_trouble(outcome);
     let wanted = outcome.validated.as_ref().map_or(observed.size, |validated| validated.members);
     outcome.obstacles = obstacles::look(context, observed, wanted, &mut notes.watched).await;

@@ -1,11 +1,11 @@
-//! What a hibernation, a rebuild and a rotation of the authority change about the conditions.
+//! What a first start, a hibernation, a rebuild and a rotation of the authority change about the conditions.
 //!
 //! In: the conditions as the members alone explain them. Out: the same, with members that are absent on purpose not called lost. Trouble that
 //! has another cause is never hidden.
 
 use kvfleet_crds::{
     cluster::RebuildPhase,
-    conditions::{ConditionStatus, Observation, Reason},
+    conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
 use super::rebuild;
@@ -20,6 +20,8 @@ const ASLEEP: &str = "the members are stopped and their volumes kept: set mainte
 
 pub(super) struct Maintenance {
     hibernation: Option<Phase>,
+    /// The group was formed a moment ago, and has not been whole yet.
+    is_starting: bool,
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
     has_trouble: bool,
@@ -32,7 +34,9 @@ impl Maintenance {
     pub(super) fn of(observed: &Observed, outcome: &Outcome) -> Self {
         let trust = outcome.trust.as_ref().or(observed.status.trust.as_ref());
         let refused = rebuild::record(observed).filter(|record| record.phase == RebuildPhase::Refused);
+        let progressing = find(&observed.status.conditions, ConditionType::PROGRESSING);
         Maintenance {
+            is_starting: outcome.is_just_formed && progressing.is_some_and(|before| before.reason == Reason::FORMING.as_str()),
             hibernation: hibernation::phase(observed),
             is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
             is_any_pod_blocked: !outcome.obstacles.is_empty(),
@@ -48,6 +52,7 @@ impl Maintenance {
 
     pub(super) fn amend(&self, available: &mut Observation, progressing: &mut Observation, degraded: &mut Observation) {
         let is_idle = progressing.reason == Reason::CONVERGED;
+        let awaits_settings = progressing.reason == Reason::ROLLING_OUT;
         let keeps_its_words = self.has_trouble || progressing.reason == Reason::PAUSED;
         let mut progress = |holds, reason, message: &str| {
             if !keeps_its_words || is_idle {
@@ -82,6 +87,16 @@ impl Maintenance {
                 set(degraded, false, Reason::HEALTHY, "nothing is wrong");
                 if !is_available {
                     set(available, false, Reason::WAKING, message);
+                }
+            }
+            None if self.is_starting && !self.is_any_pod_blocked && (misses_members || awaits_settings || !is_available) => {
+                let message = "the group is formed, and its members are getting ready";
+                progress(true, Reason::FORMING, message);
+                if misses_members {
+                    set(degraded, false, Reason::HEALTHY, "nothing is wrong");
+                }
+                if available.reason == Reason::QUORUM_LOST {
+                    set(available, false, Reason::NOT_FORMED, message);
                 }
             }
             Some(Phase::Waking) | None => match (&self.rebuilding, &self.rotation) {

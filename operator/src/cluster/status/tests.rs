@@ -158,6 +158,18 @@ fn a_group_that_is_not_formed_is_not_available() {
 }
 
 #[test]
+fn a_new_group_has_lost_nothing_before_its_first_probes() {
+    let mut look = healthy();
+    look.observed.status.shards.clear();
+    look.observed.status = look.status();
+    look.pods().for_each(|pod| pod.ready = false);
+    (look.outcome.step, look.outcome.is_just_formed) = (Some(Step::MarkFormed), true);
+    look.tells("False NotFormed, True Forming, False Healthy, False Forming");
+    look.outcome.is_just_formed = false;
+    assert_eq!(look.told()[0], "False QuorumLost");
+}
+
+#[test]
 fn settings_under_way_are_progress_and_not_ready() {
     let mut look = healthy();
     look.outcome.settings = Some(Error::Waits("not on prod-s0-2 yet".to_owned()));

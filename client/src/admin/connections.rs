@@ -15,6 +15,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, Response, client::conn::http1, header::CONNECTION};
 use hyper_util::rt::TokioIo;
+use kvfleet_api::path;
 use rustls::ClientConfig;
 use tokio::{
     io::{AsyncRead, ReadBuf},
@@ -25,8 +26,10 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 const CONNECT: Duration = Duration::from_secs(1);
 /// A member closes a connection that is idle for 10 s: a call sent at that moment would fail.
 const IDLE: Duration = Duration::from_secs(9);
+/// Answers are held whole, many at once: a forged member must not exhaust the caller's memory.
+const LONGEST_ANSWER: usize = 1 << 20;
 /// The list of 10,000 tenants has 6 MB.
-const LONGEST_ANSWER: usize = 64 << 20;
+const LONGEST_TENANT_LIST: usize = 16 << 20;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 type Stream = Box<TlsStream<TcpStream>>;
@@ -75,10 +78,14 @@ impl Connections {
                 .map_err(|_| "connecting timed out")??,
         };
         let reads = request.method().is_safe();
+        let longest = match request.uri().path() {
+            path::admin::TENANTS => LONGEST_TENANT_LIST,
+            _ => LONGEST_ANSWER,
+        };
         let (mut sender, connection) = http1::handshake(TokioIo::new(&mut stream)).await?;
         let answer = async {
             let (head, body) = sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, LONGEST_ANSWER).collect().await?;
+            let body = Limited::new(body, longest).collect().await?;
             Ok::<_, Failure>(Response::from_parts(head, body.to_bytes()))
         };
         let driven = async {

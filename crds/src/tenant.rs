@@ -155,7 +155,7 @@ pub struct TenantSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
     /// The KvCluster's name.
-    #[schemars(length(min = 1, max = 40))]
+    #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
 
     /// The KvCluster's namespace. Default: the Tenant's own.

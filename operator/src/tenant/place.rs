@@ -78,6 +78,15 @@ pub async fn place(
         // The Tenant's owner can make that write fail, and must not escape a suspension by it.
         if let (Some(cluster), Err(rejection)) = (&fetched.cluster, &fetched.consent) {
             Box::pin(reject(shared, tenant, names, fetched, cluster, rejection.clone())).await?;
+        } else if let (Some(cluster), Group::Reached { members, .. }) = (&fetched.cluster, &fetched.group)
+            && let Some(own) = fetched.group.stored_for(tenant)
+            && may_write(cluster)
+            && revokes(tenant, own)
+        {
+            let wanted = kept(tenant, cluster, own, &fetched.consent, Timestamp::now());
+            if let Err(error) = Box::pin(settle(shared, tenant, names, cluster, &wanted, members, Some(own))).await {
+                return Some(Outcome::stopped(error, tenant, names));
+            }
         }
         return Some(Outcome::stopped(error, tenant, names));
     }
@@ -128,6 +137,21 @@ pub async fn place(
     }
 }
 
+fn may_write(cluster: &KvCluster) -> bool {
+    !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
+}
+
+/// Whether the spec takes away access or a token that the log still grants. Stopping a leak does not wait for the finalizer.
+fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
+    let tokens = Tokens::of(own);
+    let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
+    let narrows = matches!(
+        (own.config.limits.access, resolve::access(&tenant.spec)),
+        (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
+    );
+    own.state == TenantState::Active && (narrows || tenant.spec.credentials.min_generation.is_some_and(|least| oldest < least))
+}
+
 /// A Tenant that is rejected, and may have been accepted before.
 async fn reject(
     shared: &Shared,
@@ -138,11 +162,10 @@ async fn reject(
     mut rejection: Rejection,
 ) -> Option<Outcome> {
     let own = fetched.group.stored_for(tenant);
-    let may_write = !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
     let (mut placed, mut is_in_force, mut is_rotation_postponed, mut again) = (own.cloned().map(Box::new), false, false, None);
     match (&fetched.group, own) {
         (Group::Busy { .. }, _) => return None,
-        (Group::Reached { members, .. }, Some(own)) if may_write => {
+        (Group::Reached { members, .. }, Some(own)) if may_write(cluster) => {
             let wanted = kept(tenant, cluster, own, &fetched.consent, Timestamp::now());
             match settle(shared, tenant, names, cluster, &wanted, members, Some(own)).await {
                 Ok(Placement::Placed { status, behind, .. }) => {
@@ -422,6 +445,18 @@ mod tests {
             );
             assert_eq!(tokens.generation, generation);
         }
+    }
+
+    #[test]
+    fn only_a_revocation_goes_ahead_of_the_finalizer() {
+        let goes = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), own);
+        let (mut own, second) = (placed(), "credentials: {minGeneration: 2}");
+        assert!(goes("access: Suspended", &own) && goes(second, &own));
+        assert!(!goes("quota: {keys: 7}", &own));
+        own.config.credential_generation = 2;
+        assert!(!goes(second, &own));
+        own.config.previous_credential_issued_at = Some(1);
+        assert!(goes(second, &own), "the first token is still accepted");
     }
 
     #[test]

@@ -3,7 +3,10 @@
 //! In: a client of an account that may do nothing else, and the namespaces. Out: no Tenant carries the finalizer. Absent: any other change:
 //! the data stays where it is.
 
-use kube::{Api, Client, api::ListParams};
+use kube::{
+    Api, Client,
+    api::{ListParams, PartialObjectMeta},
+};
 use kvfleet_crds::Tenant;
 
 use crate::{
@@ -32,7 +35,8 @@ async fn lift(client: &Client, scope: &Scope) -> Result<usize, Error> {
     let mut page = ListParams::default().limit(PAGE);
     let mut lifted = 0;
     loop {
-        let tenants = match api.list(&page).await {
+        // Metadata only: one unreadable spec must not fail the uninstall.
+        let tenants = match api.list_metadata(&page).await {
             Ok(tenants) => tenants,
             // Without the definition there are no Tenants.
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(lifted),
@@ -49,10 +53,10 @@ async fn lift(client: &Client, scope: &Scope) -> Result<usize, Error> {
 }
 
 /// Again for as long as another writer changes the Tenant in between.
-async fn lift_one(client: &Client, mut tenant: Tenant) -> Result<bool, Error> {
+async fn lift_one(client: &Client, mut tenant: PartialObjectMeta<Tenant>) -> Result<bool, Error> {
     loop {
         match finalizer::remove(client, &tenant).await {
-            Err(error) if error.kind() == Kind::Conflict => match finalizer::read(client, &tenant).await? {
+            Err(error) if error.kind() == Kind::Conflict => match finalizer::read_metadata(client, &tenant).await? {
                 Some(newer) => tenant = newer,
                 None => return Ok(true),
             },

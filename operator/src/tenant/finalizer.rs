@@ -4,15 +4,15 @@
 //! last.
 
 use kube::{
-    Api, Client, ResourceExt,
-    api::{Patch, PatchParams},
+    Api, Client, Resource, ResourceExt,
+    api::{PartialObjectMeta, Patch, PatchParams},
 };
 use kvfleet_crds::{Tenant, names::FINALIZER_TENANT_DATA, tenant::DeletionPolicy};
 use serde_json::json;
 
 use crate::error::Error;
 
-pub fn is_on(tenant: &Tenant) -> bool {
+pub fn is_on(tenant: &impl Resource) -> bool {
     tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA)
 }
 
@@ -42,7 +42,7 @@ async fn add(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
 ///
 /// # Errors
 /// [`Error::Kubernetes`]: a conflict when the Tenant has changed since it was read.
-pub async fn remove(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
+pub async fn remove(client: &Client, tenant: &impl Resource) -> Result<bool, Error> {
     if !is_on(tenant) {
         return Ok(false);
     }
@@ -63,8 +63,20 @@ pub async fn read(client: &Client, tenant: &Tenant) -> Result<Option<Tenant>, Er
     Ok(live.filter(|live| live.uid() == tenant.uid()))
 }
 
+/// As [`read`], also of a Tenant whose spec this operator cannot read.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn read_metadata(client: &Client, tenant: &PartialObjectMeta<Tenant>) -> Result<Option<PartialObjectMeta<Tenant>>, Error> {
+    let live = api(client, tenant)
+        .get_metadata_opt(&tenant.name_any())
+        .await
+        .map_err(Error::kubernetes(format!("read Tenant {}", tenant.name_any())))?;
+    Ok(live.filter(|live| live.uid() == tenant.uid()))
+}
+
 /// The list is written whole, under the version that was read: two writers cannot undo each other.
-async fn write(client: &Client, tenant: &Tenant, finalizers: Vec<String>) -> Result<(), Error> {
+async fn write(client: &Client, tenant: &impl Resource, finalizers: Vec<String>) -> Result<(), Error> {
     let name = tenant.name_any();
     let change = json!({ "metadata": {
         "uid": tenant.uid(),
@@ -78,6 +90,6 @@ async fn write(client: &Client, tenant: &Tenant, finalizers: Vec<String>) -> Res
     Ok(())
 }
 
-fn api(client: &Client, tenant: &Tenant) -> Api<Tenant> {
+fn api(client: &Client, tenant: &impl Resource) -> Api<Tenant> {
     Api::namespaced(client.clone(), &tenant.namespace().unwrap_or_default())
 }

@@ -10,6 +10,7 @@ use kvfleet_operator::{
     config::{Arguments, Command, Config},
     error::chain,
     lift_finalizers, logging, run,
+    runtime::api_client,
 };
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -42,7 +43,7 @@ async fn main() -> anyhow::Result<()> {
             };
             let manifest = manifest.with_context(|| format!("cannot read {} (--filename)", filename.display()))?;
             let namespace = namespace.unwrap_or_else(|| kubernetes.default_namespace.clone());
-            let (client, config) = (kube::Client::try_from(kubernetes)?, Config::for_preview(common, arguments)?);
+            let (client, config) = (api_client::for_command(kubernetes)?, Config::for_preview(common, arguments)?);
             tokio::select! {
                 steps = preview(&client, &config, &namespace, &manifest) => {
                     let steps = steps.map_err(|error| anyhow::Error::msg(chain(&error)))?;
@@ -54,7 +55,7 @@ async fn main() -> anyhow::Result<()> {
         Command::CheckDefinitions => check::definitions(&kubernetes.try_into()?, check::PATIENCE).await?,
         Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::PATIENCE).await?,
         Command::LiftFinalizers => {
-            let client = kube::Client::try_from(kubernetes)?;
+            let client = api_client::for_command(kubernetes)?;
             let lifted = tokio::select! {
                 lifted = lift_finalizers::run(&client, &common.watch_namespaces) => lifted?,
                 () = shutdown => anyhow::bail!("stopped before every Tenant was looked at"),

@@ -22,6 +22,7 @@ pub mod lease;
 pub mod locked;
 pub mod memory;
 pub mod metrics;
+mod nesting;
 mod quantity;
 pub mod retry;
 pub mod role_binding;

@@ -14,9 +14,9 @@ use kube::{
     Client,
     client::{Body, ClientBuilder, DynBody},
 };
-use tower::{BoxError, Service, layer::layer_fn};
+use tower::{BoxError, Service, layer::layer_fn, util::MapResponseLayer};
 
-use super::{lease::guard::LeaseGuard, metrics::Metrics};
+use super::{lease::guard::LeaseGuard, metrics::Metrics, nesting};
 
 const CONNECT: Duration = Duration::from_secs(5);
 /// For one object, and for the beginning of a watch.
@@ -45,7 +45,20 @@ pub fn open(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> R
         purpose: purpose.clone(),
         metrics: metrics.clone(),
     });
-    Ok(ClientBuilder::try_from(config)?.with_layer(&layer).build())
+    Ok(ClientBuilder::try_from(config)?
+        .with_layer(&layer)
+        .with_layer(&MapResponseLayer::new(nesting::bounded))
+        .build())
+}
+
+/// A client for a command that holds no Lease, with kube's own retries and time limits.
+///
+/// # Errors
+/// When the configuration makes no client.
+pub fn for_command(config: kube::Config) -> Result<Client, kube::Error> {
+    Ok(ClientBuilder::try_from(config)?
+        .with_layer(&MapResponseLayer::new(nesting::bounded))
+        .build())
 }
 
 struct Limited<S> {

@@ -1,0 +1,71 @@
+//! Keeps the API server's answers within the 128 levels that `serde_json` reads.
+//!
+//! In: an answer. Out: the same, with everything nested too deeply blanked. Any writer of an object can nest its `managedFields` deeper,
+//! and one such object would fail the list and the watch of its whole kind.
+
+use http_body_util::BodyExt;
+use hyper::Response;
+use kube::client::DynBody;
+
+/// Objects and arrays at this level are emptied. No field that the operator reads is nearly as deep.
+const DEEPEST: usize = 64;
+
+/// Works chunk by chunk, so also on a watch.
+pub fn bounded(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
+    let mut position = Position::default();
+    response
+        .map(|body| -> Box<DynBody> { Box::new(body.map_frame(move |frame| frame.map_data(|chunk| position.blank(chunk.into()).into()))) })
+}
+
+#[derive(Default)]
+struct Position {
+    depth: usize,
+    in_string: bool,
+    is_escaped: bool,
+}
+
+impl Position {
+    fn blank(&mut self, mut chunk: Vec<u8>) -> Vec<u8> {
+        for byte in &mut chunk {
+            let before = self.depth;
+            match *byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'\\' => self.is_escaped = true,
+                b'"' => self.in_string = !self.in_string,
+                b'{' | b'[' if !self.in_string => self.depth += 1,
+                b'}' | b']' if !self.in_string => self.depth = before.saturating_sub(1),
+                _ => {}
+            }
+            if before >= DEEPEST && self.depth >= DEEPEST {
+                *byte = b' ';
+            }
+        }
+        chunk
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_what_is_too_deep_is_lost_wherever_chunks_end() {
+        let object = |levels| {
+            let deep = (0..levels).fold(json!({}), |inner, _| json!({ "k:\"}": inner }));
+            json!({ "a": format!("\"{}\\", "{".repeat(200)), "deep": deep, "z": [1] })
+        };
+        let text = object(200).to_string();
+        serde_json::from_str::<Value>(&text).unwrap_err();
+        for size in [1, 7, text.len()] {
+            let mut position = Position::default();
+            let read: Vec<u8> = text
+                .as_bytes()
+                .chunks(size)
+                .flat_map(|chunk| position.blank(chunk.to_vec()))
+                .collect();
+            assert_eq!(serde_json::from_slice::<Value>(&read).unwrap(), object(DEEPEST - 2));
+        }
+    }
+}

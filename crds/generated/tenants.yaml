@@ -75,6 +75,7 @@ spec:
                     description: The KvCluster's name.
                     maxLength: 40
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-

@@ -120,6 +120,10 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<u32>,
 
+    /// The highest value of `pods` so far; absent until it falls. `whenScaled` deletes no claim beyond it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub most_pods: Option<u32>,
+
     /// The last good pod template, and how far a rolling restart has come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,

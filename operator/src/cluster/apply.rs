@@ -21,7 +21,7 @@ use super::{
     observe::{Observed, pods::has_members},
     outcome::Outcome,
     plan::{evidence::Evidence, pass},
-    validate::{Validated, check_tenancy, offered_image},
+    validate::{Validated, check_tenancy, check_window, offered_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
@@ -41,7 +41,8 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
     outcome.trouble = outcome
         .trouble
         .or(bound)
-        .or(check_tenancy(&observed.cluster.spec, &context.config).err());
+        .or(check_tenancy(&observed.cluster.spec, &context.config).err())
+        .or(check_window(&observed.cluster.spec).err());
     outcome
 }
 

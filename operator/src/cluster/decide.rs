@@ -28,7 +28,9 @@ pub fn record(observed: &mut Observed, validated: &Validated, obstacles: &[Obsta
     let restarting = next.restarting.as_ref().map(|restarting| restarting.pod.clone());
     let shard = formed(observed)?;
     shard.rollout = Some(next).filter(|next| *next != Default::default());
+    let most_pods = shard.most_pods.max(shard.pods);
     shard.pods = Some(validated.members).filter(|pods| *pods > 0).or(shard.pods);
+    shard.most_pods = most_pods.filter(|_| most_pods > shard.pods);
     observed.restarting = restarting;
     template::restore(validated, rollout::fallback(observed, &wanted.hash)?)
 }

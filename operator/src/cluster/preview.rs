@@ -46,6 +46,7 @@ pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest
         };
         let namespace = text("/metadata/namespace").unwrap_or(namespace);
         let (live, edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
+        super::validate::check_window(&edited.spec)?;
         let config = &with_repository(config, live.as_ref());
         for shard in 0..edited.spec.shards.unsigned_abs().min(MOST_SHARDS) {
             let mut world = Box::pin(copy::read(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;

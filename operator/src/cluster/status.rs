@@ -100,6 +100,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             supported_level,
             image: running_image(observed),
             pods: old_shard.and_then(|shard| shard.pods),
+            most_pods: old_shard.and_then(|shard| shard.most_pods),
             rollout: old_shard.and_then(|shard| shard.rollout.clone()),
             members,
         }],

@@ -88,7 +88,6 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     // Parsed for the check alone: the members read the text.
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
-    spec.maintenance.window.as_ref().map(Window::parse).transpose()?;
     let (image, image_pull_policy) = image(observed, config);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
@@ -153,6 +152,14 @@ pub fn check_tenancy(spec: &KvClusterSpec, config: &Config) -> Result<(), Error>
         });
     }
     Ok(())
+}
+
+/// Apart from [`validate`], because a window that cannot be read counts as closed, which holds only restarts.
+///
+/// # Errors
+/// [`Error::InvalidSpec`]
+pub fn check_window(spec: &KvClusterSpec) -> Result<(), Error> {
+    spec.maintenance.window.as_ref().map(Window::parse).transpose().map(drop)
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

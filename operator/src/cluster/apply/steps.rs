@@ -14,11 +14,11 @@ use crate::{
         objects::{Objects, build},
         observe::Observed,
         outcome::Outcome,
-        plan::{Step, evidence::Drift},
+        plan::{Step, evidence::Drift, membership::Cause},
         status::write::write,
         validate::Validated,
     },
-    error::Error,
+    error::{Error, Kind},
     runtime::context::Context,
 };
 
@@ -58,9 +58,9 @@ pub async fn take(
     for step in &steps {
         match step {
             Step::Settings => outcome.settings = settings::put(validated, observed, &mut notes.settings).await.err(),
-            _ if going.is_err() => {}
+            _ if going.as_ref().is_err_and(|error| !goes_on(step, error.kind())) => {}
             Step::Set => going = Box::pin(set::write(context, &objects.stateful_set, &mut notes.set)).await,
-            step => going = Box::pin(execute(context, validated, observed, notes, step)).await,
+            step => going = going.and(Box::pin(execute(context, validated, observed, notes, step)).await),
         }
     }
     if is_formed && outcome.settings.is_none() {
@@ -91,4 +91,29 @@ pub async fn take(
     }
     (outcome.step, outcome.trouble) = (steps.pop(), going.err());
     outcome
+}
+
+/// A refusal may last for days, and a replacement is only calls to members. Scaling waits: it needs the StatefulSet and the budget.
+fn goes_on(step: &Step, trouble: Kind) -> bool {
+    trouble == Kind::Refused && matches!(step, Step::Change(change) if change.cause == Cause::Replacing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::plan::membership::{Act, Change};
+
+    #[test]
+    fn only_a_replacement_goes_on_after_a_refused_write() {
+        let change = |cause| {
+            Step::Change(Change {
+                cause,
+                act: Act::Release { pod: "p1".to_owned() },
+            })
+        };
+        assert!(goes_on(&change(Cause::Replacing), Kind::Refused));
+        assert!(!goes_on(&change(Cause::Replacing), Error::Waits(String::new()).kind()));
+        assert!(!goes_on(&change(Cause::Scaling), Kind::Refused));
+        assert!(!goes_on(&Step::Set, Kind::Refused));
+    }
 }

@@ -4,16 +4,19 @@
 //! shutdown of all members, so there is nothing to record and nothing to form again.
 
 use kube::ResourceExt;
-use kvfleet_crds::conditions::{ConditionType, Reason, find};
+use kvfleet_crds::{
+    cluster::Formation,
+    conditions::{ConditionType, Reason, find},
+};
 
-use super::Observed;
+use super::{Claim, Observed, claims::ordinal, pod_state::PodState};
 
 /// Members that are not ready so many seconds after they were woken are missing like any other.
 const WAKING: i64 = 120;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// The members run on: this claim is being deleted, and only its pod keeps the data.
+    /// The members run on: this claim is being deleted or has lost its volume, and only its pod keeps the data.
     Held(String),
     Stopping,
     Asleep,
@@ -31,7 +34,10 @@ pub fn phase(observed: &Observed) -> Option<Phase> {
         return None;
     }
     if maintenance.hibernated || maintenance.paused {
-        let deleted = observed.claims.iter().find(|claim| claim.metadata.deletion_timestamp.is_some());
+        let deleted = observed
+            .claims
+            .iter()
+            .find(|claim| claim.metadata.deletion_timestamp.is_some() || (is_lost(claim) && is_in_use(observed, claim)));
         return Some(match deleted {
             Some(claim) if pods().any(|pod| !pod.deleting) => Phase::Held(claim.name_any()),
             _ if is_empty => Phase::Asleep,
@@ -46,4 +52,30 @@ pub fn phase(observed: &Observed) -> Option<Phase> {
 /// Whether the shard is to have no pods.
 pub fn is_stopped(observed: &Observed) -> bool {
     observed.cluster.spec.maintenance.hibernated && !matches!(phase(observed), Some(Phase::Held(_)))
+}
+
+/// The claims that members need in order to wake with their data, and that are deleted or lost.
+pub fn missing_claims(observed: &Observed) -> Vec<String> {
+    if observed.formation() != Formation::Formed {
+        return Vec::new();
+    }
+    let kept = || {
+        observed
+            .claims
+            .iter()
+            .filter(|claim| claim.metadata.deletion_timestamp.is_none() && !is_lost(claim))
+    };
+    let names = observed.names();
+    let needed = (0..observed.size).map(|ordinal| names.claim(observed.shard, ordinal));
+    needed.filter(|name| !kept().any(|claim| claim.name_any() == *name)).collect()
+}
+
+fn is_lost(claim: &Claim) -> bool {
+    claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost")
+}
+
+fn is_in_use(observed: &Observed, claim: &Claim) -> bool {
+    let place = ordinal(&observed.names(), &claim.name_any());
+    let pod = place.and_then(|place| observed.members.get(place as usize)?.seen.as_ref());
+    pod.is_some_and(|pod| matches!(pod.state, PodState::Running) && !pod.deleting)
 }

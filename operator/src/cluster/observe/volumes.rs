@@ -12,7 +12,7 @@ use kvfleet_crds::cluster::{AutoGrow, WhenScaled};
 use kvfleet_units::quantity;
 
 use super::{Claim, Observed, Surroundings, claims};
-use crate::cluster::shard::replicas;
+use crate::cluster::shard::{replicas, shard};
 
 /// On a claim: the size that `storage.autoGrow` chose. It tells that growth, which all volumes of the shard follow, from a person's.
 pub const ANNOTATION_GROWN_TO: &str = "kvfleet.dev/grown-to";
@@ -39,6 +39,8 @@ pub struct Volume {
     pub pod: String,
     /// Whether its pod is there and has a node: such a pod keeps a deleted claim from going.
     pub in_use: bool,
+    /// Whether status has never counted its pod: an earlier operator left it, and promised that it stays.
+    pub is_leftover: bool,
     pub requested: u64,
     /// None unless the claim is bound.
     pub capacity: Option<u64>,
@@ -85,7 +87,7 @@ impl Volumes {
         let mut wanted: BTreeMap<u32, Volume> = own
             .filter_map(|claim| {
                 let ordinal = claims::ordinal(&names, &claim.name_any())?;
-                Some((ordinal, see(observed, claim, names.pod(observed.shard, ordinal))))
+                Some((ordinal, see(observed, claim, ordinal)))
             })
             .collect();
         let surplus = wanted.split_off(&replicas(&observed.cluster));
@@ -126,7 +128,9 @@ impl Volumes {
     }
 }
 
-fn see(observed: &Observed, claim: &Claim, pod: String) -> Volume {
+fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
+    let pod = observed.names().pod(observed.shard, ordinal);
+    let most_pods = shard(&observed.status).and_then(|shard| shard.most_pods.max(shard.pods));
     let member = observed.members.iter().find(|member| member.pod == pod);
     let report = member.and_then(|member| member.report.as_ref());
     let status = claim.status.as_ref();
@@ -148,6 +152,7 @@ fn see(observed: &Observed, claim: &Claim, pod: String) -> Volume {
         claim: claim.name_any(),
         pod,
         in_use: member.and_then(|member| member.seen.as_ref()).is_some_and(|pod| pod.node.is_some()),
+        is_leftover: most_pods.is_none_or(|most| ordinal >= most),
         requested,
         capacity: bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound")),
         // An edited annotation must not order more storage than its own claim has asked for.

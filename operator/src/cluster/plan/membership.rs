@@ -259,7 +259,9 @@ fn learner(group: &Group) -> Option<Act> {
 
 /// The next pod that belongs to no member yet. One whose member was removed sets its data aside and is blank, under a new id, in a moment.
 fn newcomer(evidence: &Evidence, group: &Group) -> Option<Act> {
-    let place = wanted(evidence).find(|place| !group.members.iter().any(|member| member.pod == place.pod))?;
+    let missing = wanted(evidence).filter(|place| !group.members.iter().any(|member| member.pod == place.pod));
+    // One that cannot start, or is still terminating on a lost node, lets the others go first.
+    let place = missing.min_by_key(|place| place.heard.is_none() && place.is(|run| run.blocked || run.going))?;
     Some(match place.heard {
         Some((id, MemberState::Blank)) => Act::AddLearner {
             pod: place.pod.clone(),

@@ -129,7 +129,13 @@ fn carry_on(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) ->
         .and_then(|member| member.report.as_ref())
         .filter(|report| report.state != MemberState::Draining)
     else {
-        return Act::Wait(format!("waiting to hear from {pod}, which the group is rebuilt from"));
+        let remedy = match phase {
+            RebuildPhase::Rebuilding => "delete its volume claim and its pod, which ends this rebuild",
+            _ => "take it out of rebuild.survivors",
+        };
+        return Act::Wait(format!(
+            "waiting to hear from {pod}, which the group is rebuilt from: if its data is permanently lost, {remedy}"
+        ));
     };
     if report.term >= source.term {
         return match report.role {
@@ -144,6 +150,7 @@ fn carry_on(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) ->
         return Act::Order(source.clone());
     }
     // Silent ones too: a pod on a node that is cut off must not return to the Service as it is.
+    // So too one whose claim a person has deleted, although the claim goes with it: spared, it would run on unfenced.
     let may_hold_data = |member: &&Member| member.report.as_ref().is_none_or(|report| report.state != MemberState::Blank);
     let others = observed.members.iter().filter(|member| member.pod != *pod).filter(may_hold_data);
     Act::Fence {

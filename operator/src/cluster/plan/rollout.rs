@@ -46,6 +46,9 @@ pub fn stuck_message(observed: &Observed) -> Option<String> {
 
 /// Why no restart may begin, for people.
 pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
+    if needs_fix(observed, hash) {
+        return stuck_message(observed);
+    }
     stuck_message(observed).or_else(|| turn(observed, hash)).or_else(|| {
         let window = observed.cluster.spec.maintenance.window.as_ref()?;
         (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
@@ -53,6 +56,20 @@ pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
             format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}): remove the field to restart now")
         })
     })
+}
+
+/// Whether an outdated member crashes. Its restart costs nothing and comes first, so it waits for neither its turn nor the window. A pod
+/// that never ran does not count: it may only be waiting for a drained node.
+fn needs_fix(observed: &Observed, hash: &str) -> bool {
+    let fenced = &observed.cluster.spec.maintenance.fenced_members;
+    let crashes = |pod: &SeenPod| matches!(pod.state, PodState::Blocked(_)) && !pod.ready && !pod.never_ran && !pod.deleting;
+    let silent = observed
+        .members
+        .iter()
+        .filter(|member| member.report.is_none() && !fenced.contains(&member.pod));
+    silent
+        .filter_map(|member| member.seen.as_ref())
+        .any(|pod| crashes(pod) && is_outdated(observed, pod, hash))
 }
 
 /// Shards roll in turn, so that a template that fails costs one member of the cluster.
@@ -82,7 +99,7 @@ pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> 
     let rollout = recorded(observed)?;
     let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
     let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| made_from(member, hash).is_some());
-    let waits = is_window_closed(observed) || turn(observed, hash).is_some();
+    let waits = (is_window_closed(observed) || turn(observed, hash).is_some()) && !needs_fix(observed, hash);
     (stuck(observed).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 

@@ -7,6 +7,7 @@ use kvfleet_crds::{
 use super::*;
 use crate::cluster::{
     fixtures::{self, claim, observed, pod},
+    observe::pod_state::PodState,
     plan::{Step, evidence::Evidence},
     shard::{narrow, widen},
 };
@@ -125,5 +126,21 @@ fn a_shard_restarts_no_member_before_the_earlier_ones_run_the_spec() {
         seen[0].members[0].seen = Some(pod(first));
         seen[1].others[0].is_rolling = is_rolling(&seen[0], "new");
         assert_eq!(Evidence::of(&seen[1], "new").no_restart.is_some(), waits);
+    }
+}
+
+#[test]
+fn a_crashing_member_waits_for_neither_its_turn_nor_the_window() {
+    let closed = "{shards: 3, storage: {size: 1Gi}, maintenance: {window: {schedule: '0 0 31 2 *', duration: 1h}}}";
+    for (spec, is_rolling) in [(THREE, true), (closed, false)] {
+        let mut seen = [observed(spec), observed(spec)];
+        seen[1].shard = 1;
+        introduce(&mut seen);
+        seen[1].others[0].is_rolling = is_rolling;
+        for never_ran in [true, false] {
+            let down = seen[1].members[0].seen.insert(pod("old"));
+            (down.state, down.ready, down.never_ran) = (PodState::Blocked(String::new()), false, never_ran);
+            assert_eq!(Evidence::of(&seen[1], "new").no_restart.is_some(), never_ran);
+        }
     }
 }

@@ -22,6 +22,7 @@ pub(super) struct Maintenance {
     hibernation: Option<Phase>,
     /// The group was formed a moment ago, and has not been whole yet.
     is_starting: bool,
+    missing_claims: Vec<String>,
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
     has_trouble: bool,
@@ -38,6 +39,7 @@ impl Maintenance {
         Maintenance {
             is_starting: outcome.is_just_formed && progressing.is_some_and(|before| before.reason == Reason::FORMING.as_str()),
             hibernation: hibernation::phase(observed),
+            missing_claims: hibernation::missing_claims(observed),
             is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
             is_any_pod_blocked: !outcome.obstacles.is_empty(),
             has_trouble: outcome.trouble.as_ref().is_some_and(|error| !error.is_awaited()),
@@ -63,19 +65,30 @@ impl Maintenance {
         let is_available = available.status == ConditionStatus::True;
         match &self.hibernation {
             Some(Phase::Held(claim)) => {
-                let message =
-                    format!("maintenance.hibernated waits: the volume claim {claim} is being deleted, and its data would go with its pod");
+                let message = format!(
+                    "maintenance.hibernated waits: the volume claim {claim} is deleted or lost, and its data would go with its pod"
+                );
                 progress(true, Reason::HIBERNATING, &message);
             }
             Some(phase @ (Phase::Stopping | Phase::Asleep)) => {
+                let loss = (!self.missing_claims.is_empty()).then(|| {
+                    format!(
+                        "the members are stopped, and the volume claims {} are deleted or lost: restore them, or set \
+                         maintenance.hibernated to false, which replaces them if a majority has its data",
+                        self.missing_claims.join(", ")
+                    )
+                });
+                let asleep = loss.as_deref().unwrap_or(ASLEEP);
                 match phase {
-                    Phase::Asleep => progress(false, Reason::HIBERNATED, ASLEEP),
+                    Phase::Asleep => progress(false, Reason::HIBERNATED, asleep),
                     _ => progress(true, Reason::HIBERNATING, "the members flush their data and stop"),
                 }
                 if !(is_available && self.is_any_pod_ready) {
-                    set(available, false, Reason::HIBERNATED, ASLEEP);
+                    set(available, false, Reason::HIBERNATED, asleep);
                 }
-                if misses_members {
+                if loss.is_some() && (misses_members || degraded.reason == Reason::HEALTHY) {
+                    set(degraded, true, Reason::MEMBER_MISSING, asleep);
+                } else if misses_members {
                     set(degraded, false, Reason::HEALTHY, "nothing is wrong");
                 }
             }

@@ -298,3 +298,11 @@ fn one_change_at_a_time() {
     group.running = running(ChangeKind::Promote, 12, "p1 is being promoted");
     waits(act(&seen(5, &heard(3)), &group), Cause::Scaling, "promoted");
 }
+
+#[test]
+fn a_pod_that_cannot_start_keeps_no_other_from_joining() {
+    let mut seen = seen(3, &[Some((1, MEMBER)), None, Some((9, BLANK))]);
+    assert!(matches!(act(&seen, &voters(1)), Some((_, Act::Wait(_)))));
+    seen.places[1].run.get_or_insert_default().blocked = true;
+    assert!(matches!(act(&seen, &voters(1)), Some((_, Act::AddLearner { id: 9, .. }))));
+}

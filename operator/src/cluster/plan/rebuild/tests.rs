@@ -112,3 +112,13 @@ fn a_member_of_the_old_group_that_runs_is_fenced_again() {
         })
     );
 }
+
+#[test]
+fn the_wait_for_a_silent_survivor_names_the_way_out() {
+    for (phase, remedy) in [
+        (RebuildPhase::Fencing, "rebuild.survivors"),
+        (RebuildPhase::Rebuilding, "its volume claim"),
+    ] {
+        assert!(matches!(next(&group(0, phase)), Some(Act::Wait(what)) if what.contains(remedy)));
+    }
+}

@@ -32,7 +32,10 @@ pub fn retired(evidence: &Evidence) -> Option<Act> {
     let has_left = |volume: &&Volume| {
         !group.members.iter().any(|member| member.pod == volume.pod) && !evidence.places.iter().any(|place| place.pod == volume.pod)
     };
-    let mut kept = volumes.surplus.iter().filter(|volume| volume.loss != Some(Loss::Deleted));
+    let mut kept = volumes
+        .surplus
+        .iter()
+        .filter(|volume| !volume.is_leftover && volume.loss != Some(Loss::Deleted));
     let volume = kept.find(has_left).filter(|_| volumes.when_scaled == WhenScaled::Delete)?;
     let is_whole = group.running.is_none() && copies_without(evidence, group, &volume.pod) == group.voters().count();
     is_whole.then(|| Act::DeleteRetired {

@@ -207,7 +207,8 @@ fn a_claim_is_retired_after_its_member_and_its_pod_while_all_others_are_well() {
     let mut seen = well(3);
     seen.volumes.surplus = vec![volume(3)];
     assert!(matches!(act(&seen), Some(Act::DeleteRetired { claim, .. }) if claim == "c3"));
-    let hindrances: [fn(&mut Evidence); 6] = [
+    let hindrances: [fn(&mut Evidence); 7] = [
+        |seen| seen.volumes.surplus[0].is_leftover = true,
         |seen| seen.volumes.when_scaled = WhenScaled::Retain,
         |seen| seen.group.as_mut().unwrap().members.push(member(3, 4, false)),
         |seen| seen.places = well(4).places,

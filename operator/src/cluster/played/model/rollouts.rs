@@ -149,3 +149,31 @@ fn pods_that_have_no_vote_yet_are_not_taken_back_early() {
     world.run(30);
     assert_eq!(world.tags(), [OLD, OLD, OLD, "blocked", "blocked"]);
 }
+
+#[test]
+fn only_claims_that_this_operator_scaled_away_are_deleted() {
+    use kvfleet_crds::cluster::WhenScaled;
+
+    let mut world = World::running(5);
+    world.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (3, WhenScaled::Retain));
+    world.settle();
+    // An earlier operator kept no such record.
+    assert_eq!(world.status.shards[0].most_pods.take(), Some(5));
+    world.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (1, WhenScaled::Delete));
+    world.settle();
+    assert_eq!(world.disks.keys().copied().collect::<Vec<_>>(), [0, 3, 4]);
+}
+
+#[test]
+fn a_mistake_in_the_window_holds_only_restarts() {
+    let mut world = World::running(3);
+    world
+        .edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "* * * * *", "duration": "1h", "timeZone": "Mars"})).unwrap());
+    world.tag("2");
+    world.delete_claim(1);
+    let lost = world.disks[&1].id;
+    world.settle();
+    assert!(world.voters().all(|seat| seat.id != lost));
+    assert_eq!(world.tags(), [OLD; 3]);
+    assert!(crate::cluster::validate::check_window(&world.cluster.spec).is_err());
+}

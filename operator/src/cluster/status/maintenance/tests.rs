@@ -21,6 +21,13 @@ fn running() -> Observed {
     observed
 }
 
+fn add_claims(observed: &mut Observed) {
+    let id = observed.cluster.metadata.uid.as_deref();
+    observed.claims = (0..3)
+        .map(|ordinal| fixtures::claim(&format!("data-prod-s0-{ordinal}"), id, true))
+        .collect();
+}
+
 fn hibernate(observed: &mut Observed, wanted: bool) {
     Arc::make_mut(&mut observed.cluster).spec.maintenance.hibernated = wanted;
 }
@@ -40,6 +47,7 @@ fn look(observed: &mut Observed) -> String {
 #[test]
 fn stopped_members_are_not_called_lost_until_they_fail_to_wake() {
     let mut observed = running();
+    add_claims(&mut observed);
     hibernate(&mut observed, true);
     assert_eq!(look(&mut observed), "QuorumAvailable Hibernating Healthy");
     for member in &mut observed.members {
@@ -47,6 +55,7 @@ fn stopped_members_are_not_called_lost_until_they_fail_to_wake() {
     }
     assert_eq!(look(&mut observed), "Hibernated Hibernated Healthy");
     assert_eq!((size(&observed), plan(&Evidence::of(&observed, "hash"))), (0, Step::Hibernate));
+    observed.claims.clear();
     hibernate(&mut observed, false);
     assert_eq!(size(&observed), 3);
     for _ in 0..2 {
@@ -81,4 +90,23 @@ fn a_rotation_is_progress() {
         rotation: Some("step 1 of 3".to_owned()),
     });
     assert_eq!(look(&mut observed), "QuorumAvailable RotatingTrust Healthy");
+}
+
+#[test]
+fn a_lost_claim_holds_hibernation_and_is_not_called_kept() {
+    let mut observed = running();
+    add_claims(&mut observed);
+    Arc::make_mut(&mut observed.claims[1]).status.get_or_insert_default().phase = Some("Lost".to_owned());
+    hibernate(&mut observed, true);
+    assert_eq!(size(&observed), 3);
+    for member in &mut observed.members {
+        (member.seen, member.report) = (None, None);
+    }
+    observed.claims.pop();
+    assert!(!look(&mut observed).ends_with("Healthy"));
+    assert!(
+        observed.status.conditions[0]
+            .message
+            .contains("claims data-prod-s0-1, data-prod-s0-2 are")
+    );
 }

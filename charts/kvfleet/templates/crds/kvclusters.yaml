@@ -2240,6 +2240,11 @@ spec:
                       x-kubernetes-list-map-keys:
                       - pod
                       x-kubernetes-list-type: map
+                    mostPods:
+                      description: The highest value of `pods` so far; absent until it falls. `whenScaled` deletes no claim beyond it.
+                      format: int64
+                      minimum: 0
+                      type: integer
                     pods:
                       description: How many pods the StatefulSet has while the members run. A set that is scaled by hand is put back to it.
                       format: int64

@@ -196,11 +196,13 @@ fn grow(spec: &mut KvClusterSpec) {
 fn walk(seed: u64) {
     let mut dice = Rng::with_seed(seed);
     let mut world = World::applied(&format!("{{replicas: {}, storage: {{size: 1Gi}}}}", [1, 3, 3, 5][dice.usize(..4)]));
+    let mut most_pods = None;
     for _ in 0..80 {
         if dice.u32(..4) == 0 {
             world.disturb(&mut dice);
         }
         world.look(dice.usize(..12));
+        most_pods = most_pods.max(world.status.shards.first().and_then(|shard| shard.pods));
     }
     world.down.clear();
     world.tag(&dice.u32(..4).to_string());
@@ -210,6 +212,9 @@ fn walk(seed: u64) {
         spec.replicas = spec.replicas.max(3);
     });
     world.settle();
+    // Claims beyond the pods that the operator ever wanted come from a set that was scaled by hand, and stay.
+    most_pods = most_pods.max(world.status.shards[0].pods);
+    world.claims.retain(|ordinal, _| Some(*ordinal) < most_pods);
     let (spec, state) = (&world.cluster.spec, world.summary());
     let replicas = spec.replicas as usize;
     assert!(world.told().starts_with("Ready"), "{state}");

@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 
 /// How long a key may refuse to be read back.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Acknowledged writes without which a run shows nothing.
+const ENOUGH: u16 = 100;
 
 /// What a load run saw.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,14 +41,14 @@ impl Report {
     /// When it was not so.
     pub fn assert_sound(&self) {
         assert!(
-            self.lost.is_empty() && self.contradiction.is_none() && self.acknowledged > 100,
+            self.lost.is_empty() && self.contradiction.is_none() && self.acknowledged >= u64::from(ENOUGH),
             "{self:?}"
         );
     }
 }
 
 /// Writes keys that begin with `prefix` from `workers` connections until `until`, then reads back every one that was acknowledged. `started`
-/// runs at the first acknowledgement.
+/// runs when there is enough to lose.
 ///
 /// # Errors
 /// When the endpoint is no endpoint, or a key cannot be read back within a minute.
@@ -70,7 +72,7 @@ pub async fn run(
     // A client of its own for each, so a connection of its own: they do not all hang on one member.
     let connect = |_| Ok(Client::new(endpoint, token)?);
     let mut load = Load::start_with(connect, &plan, &Dice::new(dice::seed()), &recorder)?;
-    load.more(1).await?;
+    load.more(ENOUGH.into()).await?;
     started();
     until.await;
     let end = recorder.now();

@@ -255,6 +255,8 @@ impl Drop for Namespace {
         if std::thread::panicking() {
             self.dump();
         }
+        // A namespace deletes its pods first, and for a minute their controllers would try to make them again. It takes what is refused here.
+        let _ = self.kubectl(&["delete", "kvclusters", "--all", "--wait=false"]);
         // The test is over: the namespace may take its time.
         if let Err(error) = kubectl::run(&["delete", "namespace", &self.name, "--wait=false", "--ignore-not-found"]) {
             eprintln!("namespace {} is left over: {error:#}", self.name);

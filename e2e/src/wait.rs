@@ -7,8 +7,10 @@ use std::{
 
 use anyhow::Result;
 
-/// Between two questions. Each question is a process or a request, so this adds little.
-const PAUSE: Duration = Duration::from_millis(50);
+/// Between two questions lies four times what one took, within these bounds. Most start a `kubectl`: asked without rest by four tests, they
+/// took 40% of two cores from the cluster.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_millis(750);
 
 /// Asks until the answer is `Some`, and gives it with the time that it took. A failing question counts as "not yet".
 ///
@@ -21,6 +23,7 @@ pub fn until<T>(what: &str, limit: Duration, mut question: impl FnMut() -> Resul
     let start = Instant::now();
     let mut last = None;
     loop {
+        let asked = Instant::now();
         match question() {
             Ok(Some(answer)) => return Ok((answer, start.elapsed())),
             Ok(None) => {}
@@ -32,7 +35,7 @@ pub fn until<T>(what: &str, limit: Duration, mut question: impl FnMut() -> Resul
                 None => panic!("{what}: not within {limit:?}"),
             }
         }
-        thread::sleep(PAUSE);
+        thread::sleep((asked.elapsed() * 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
     }
 }
 

@@ -3,15 +3,12 @@
 //! Each run writes from a pod through the Service while all three members restart, and reads every acknowledged write back. The clients do
 //! not retry: a request that fails is one that an application would have to send again.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{Credentials, Probe},
-    wait,
+    probe::{Credentials, Probe, UNTIL_ENDED},
 };
 
 #[derive(Parser)]
@@ -22,13 +19,10 @@ struct Arguments {
     /// Connections that write side by side.
     #[arg(long, default_value_t = 4)]
     workers: u32,
-    /// Seconds of load per run. A rollout that takes longer fails the run.
-    #[arg(long, default_value_t = 35)]
-    seconds: u64,
 }
 
 fn main() -> Result<()> {
-    let Arguments { runs, workers, seconds } = Arguments::parse();
+    let Arguments { runs, workers } = Arguments::parse();
     let namespace = Namespace::new("bench")?;
     let probe = Probe::start(&namespace)?;
     namespace.apply(&manifest::store("bench", 3, "  quota: {keys: 100000000, storage: 100Gi}"))?;
@@ -39,13 +33,10 @@ fn main() -> Result<()> {
 
     let (mut gaps, mut requests, mut failed) = (Vec::new(), 0, 0);
     for run in 0..runs {
-        let load = probe.load(&acme, &run.to_string(), workers, seconds)?;
+        let mut load = probe.load(&acme, &run.to_string(), workers, UNTIL_ENDED)?;
         namespace.patch("kvcluster/bench", &format!(r#"{{"spec":{{"podLabels":{{"run":"{run}"}}}}}}"#))?;
-        wait::until_true(
-            "the rollout ends under load (raise --seconds)",
-            Duration::from_secs(seconds),
-            || namespace.condition("kvcluster/bench", "Ready", "True"),
-        )?;
+        namespace.ready("kvcluster/bench")?;
+        load.end();
         let pods = namespace.kubectl(&["get", "pods", "-o", "name", "-l", &format!("run={run}")])?;
         ensure!(pods.lines().count() == 3, "Ready, and only these were restarted: {pods}");
         let report = load.report()?;

@@ -15,6 +15,10 @@ use crate::state::{
 
 /// One entry's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every entry holds a command, and a box would cost each an allocation"
+)]
 pub enum Logged {
     /// A new leader's first entry.
     Blank,

@@ -185,7 +185,8 @@ async fn the_log_is_held_from_where_a_snapshot_ends_that_is_being_sent() {
     until_flushed(&fleet, leader, &[leader]).await;
     let wal = &fleet.group(leader).parts.core.wal;
     assert!(wal.purged().unwrap().index < from, "the first entry after the snapshot is there");
-    assert_eq!(wal.size_from(from).entries, 5);
+    // The leader may add an entry of its own, and its status may have been one behind.
+    assert!(wal.size_from(from).entries >= 5);
     drop(sending);
     fleet.bring_back(away).await;
     until_held_below(&fleet, leader, 2 * VALUE).await;

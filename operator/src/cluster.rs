@@ -91,6 +91,10 @@ impl Reconciler for Clusters {
             followed.calm = None;
             followed.shards.notes.iter_mut().for_each(Notes::note_all_heard);
         }
+        if !followed.shards.is_latest(&self.context, cluster).await? {
+            // The watch brings the later one.
+            return Ok(Some(pace.poll));
+        }
         let looks = Box::pin(followed.shards.pass(&self.context, cluster)).await?;
         let calm = Calm::of(&looks);
         let mut waits = false;

@@ -14,6 +14,7 @@ use super::{
         restart::{Act, Restart},
         rollout,
     },
+    shard::MOST_PODS,
     validate::Validated,
 };
 
@@ -26,9 +27,11 @@ pub fn record(observed: &mut Observed, validated: &Validated, obstacles: &[Obsta
     // Where all are stopped, none is expected back, and the size from before is kept for the next start.
     next.restarting.take_if(|_| validated.members == 0);
     let restarting = next.restarting.as_ref().map(|restarting| restarting.pod.clone());
+    // A set that was scaled up by hand has made claims too.
+    let in_set = observed.set.as_ref().map(|set| set.replicas.min(MOST_PODS));
     let shard = formed(observed)?;
     shard.rollout = Some(next).filter(|next| *next != Default::default());
-    let most_pods = shard.most_pods.max(shard.pods);
+    let most_pods = shard.most_pods.max(shard.pods).max(in_set);
     shard.pods = Some(validated.members).filter(|pods| *pods > 0).or(shard.pods);
     shard.most_pods = most_pods.filter(|_| most_pods > shard.pods);
     observed.restarting = restarting;

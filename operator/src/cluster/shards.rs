@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kube::Api;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::Formation,
@@ -25,7 +26,7 @@ use super::{
     status::{
         merge::{Part, merge},
         news, report,
-        write::{Written, current, write_whole},
+        write::{Written, current, version, write_whole},
     },
     validate::validate,
 };
@@ -55,6 +56,19 @@ impl Shards {
     /// The status of the whole cluster as last written.
     pub fn status(&self, cluster: &KvCluster) -> KvClusterStatus {
         current(cluster, self.written.as_ref())
+    }
+
+    /// Whether the API server has no later spec or status. One read, past the cache: a KvCluster from before a scale-out would have the
+    /// StatefulSet shrink under its voters, and no precondition on another object can tell.
+    ///
+    /// # Errors
+    /// [`Error::Kubernetes`]
+    pub async fn is_latest(&self, context: &Context, cluster: &KvCluster) -> Result<bool, Error> {
+        let (namespace, name) = key(cluster);
+        let api: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
+        let stored = api.get_metadata_opt(&name).await;
+        let stored = stored.map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?;
+        Ok(stored.is_some_and(|stored| stored.metadata.resource_version == version(cluster, self.written.as_ref())))
     }
 
     /// Takes one step in each shard, and writes the status where it differs.

@@ -11,6 +11,7 @@ use crate::{
     fleet::{Fleet, Route},
     life::{beside_undisturbed, live},
     objects::TENANT,
+    rig::faults::Fault,
     run::Run,
     sizes::{has_bars, seeded, size},
 };
@@ -32,6 +33,32 @@ fn faults_of_the_api_server_lead_to_the_same_fixed_point() -> Result<()> {
         ensure!(!drawn.is_empty(), "there was no fault");
         Ok(())
     })
+}
+
+/// The operator starts with the lists of a new cluster of three, which has five members by now.
+#[tokio::test]
+async fn a_cache_from_before_a_scale_out_stops_no_voter() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::new(&fleet, 0).await?;
+    fleet.operator.kill();
+    run.create_cluster().await?;
+    fleet.operator.start();
+    run.until(&converged).await?;
+    run.edit_cluster(json!({ "replicas": 5 })).await?;
+    run.until(&converged).await?;
+    let starts = run.site.borrow().starts;
+
+    fleet.operator.kill();
+    fleet.proxy.faults.lock().unwrap().certain = vec![Fault::StaleList, Fault::Delay];
+    fleet.operator.start();
+    run.edit_cluster(json!({ "logging": { "level": "debug" } })).await?;
+    run.until(&converged).await?;
+    ensure!(
+        fleet.proxy.faults.lock().unwrap().drawn.contains_key(&Fault::StaleList),
+        "no list was stale"
+    );
+    ensure!(run.site.borrow().starts == starts, "a member was restarted");
+    Ok(())
 }
 
 #[tokio::test]

@@ -212,8 +212,8 @@ fn walk(seed: u64) {
         spec.replicas = spec.replicas.max(3);
     });
     world.settle();
-    // Claims beyond the pods that the operator ever wanted come from a set that was scaled by hand, and stay.
-    most_pods = most_pods.max(world.status.shards[0].pods);
+    // A set that was scaled up and down by hand between two looks has made claims that the operator knows nothing of. They stay.
+    most_pods = most_pods.max(world.status.shards[0].pods).max(world.status.shards[0].most_pods);
     world.claims.retain(|ordinal, _| Some(*ordinal) < most_pods);
     let (spec, state) = (&world.cluster.spec, world.summary());
     let replicas = spec.replicas as usize;

@@ -29,6 +29,14 @@ pub fn current(cluster: &KvCluster, written: Option<&Written>) -> KvClusterStatu
     }
 }
 
+/// The version that [`current`] speaks of: the cache may be older than our own last write.
+pub fn version(cluster: &KvCluster, written: Option<&Written>) -> Option<String> {
+    match written {
+        Some(written) if written.read == cluster.resource_version() => written.version.clone(),
+        _ => cluster.resource_version(),
+    }
+}
+
 /// Writes the status of one shard, as [`narrow`](crate::cluster::shard::narrow) gave it. The other shards stay as they are.
 ///
 /// # Errors
@@ -51,11 +59,7 @@ pub async fn write_whole(
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
     let read = cluster.resource_version();
-    // The cache may be older than our own last write.
-    let basis = match written {
-        Some(last) if last.read == read => last.version.clone(),
-        _ => read.clone(),
-    };
+    let basis = version(cluster, written.as_ref());
     let patch = json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "KvCluster",

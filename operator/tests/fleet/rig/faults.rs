@@ -67,12 +67,18 @@ impl Fault {
 pub struct Faults {
     /// None: there are no faults.
     pub random: Option<fastrand::Rng>,
+    /// These meet all that they can, each for 100 ms.
+    pub certain: Vec<Fault>,
     pub drawn: BTreeMap<Fault, u64>,
 }
 
 impl Faults {
     /// With how long it lasts, if it is one that lasts.
     pub fn draw(&mut self, odds: Odds) -> Option<(Fault, Duration)> {
+        if let Some((fault, _)) = odds.iter().find(|(fault, _)| self.certain.contains(fault)) {
+            *self.drawn.entry(*fault).or_default() += 1;
+            return Some((*fault, Duration::from_millis(100)));
+        }
         let random = self.random.as_mut()?;
         let (fault, _) = *odds.iter().find(|(_, share)| random.u32(..1_000) < *share)?;
         *self.drawn.entry(fault).or_default() += 1;

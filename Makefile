@@ -143,7 +143,8 @@ probe:
 
 .PHONY: test-mutations
 test-mutations: ## breaks the code in each way of proof/mutations and expects the named test to fail (MUTANTS='name …' for some)
-	@cargo run --locked --quiet -p kvfleet-proof --bin mutations -- $(MUTANTS)
+	@dev/cluster/build helm
+	@PATH=$(KIND_CACHE)/tools:$$PATH cargo run --locked --quiet -p kvfleet-proof --bin mutations -- $(MUTANTS)
 
 # Whatever else runs on the machine is in the figures. The cargo benches go first: they need the disk to themselves.
 BUILT = $(or $(CARGO_TARGET_DIR),target)

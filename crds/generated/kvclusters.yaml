@@ -731,7 +731,7 @@ spec:
                 description: |-
                   The image of the members. Default: the operator's node image when the cluster is made.
 
-                  A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A member takes a new image when its pod is next made.
+                  A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A change restarts the members, one at a time.
                 properties:
                   digest:
                     description: 'The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.'
@@ -860,7 +860,7 @@ spec:
                 properties:
                   format:
                     default: json
-                    description: json, one object a line, or text for people. A member takes up a change when its pod is next made. Default json.
+                    description: json, one object a line, or text for people. A change restarts the members, one at a time. Default json.
                     enum:
                     - json
                     - text
@@ -1352,7 +1352,7 @@ spec:
                 description: |-
                   How many members each shard has: 1, 3, 5 or 7. Default 3.
 
-                  Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are added and removed one at a time. The volumes of removed members stay.
+                  Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are added and removed one at a time. The volumes of removed members are deleted, unless `storage.retention.whenScaled` is Retain.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -1367,7 +1367,7 @@ spec:
                 description: |-
                   Timing and batching of the replication between members.
 
-                  A member takes a change when its pod is next made. The Progressing condition names the pods that are outdated.
+                  A change restarts the members, one at a time.
                 properties:
                   compressAbove:
                     default: 4Ki

@@ -136,7 +136,7 @@ pub struct KvClusterSpec {
     /// How many members each shard has: 1, 3, 5 or 7. Default 3.
     ///
     /// Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are
-    /// added and removed one at a time. The volumes of removed members stay.
+    /// added and removed one at a time. The volumes of removed members are deleted, unless `storage.retention.whenScaled` is Retain.
     #[serde(default = "three_replicas")]
     #[schemars(extend("x-kubernetes-validations" = rules::rule(
         "self in [1, 3, 5, 7]",
@@ -146,8 +146,8 @@ pub struct KvClusterSpec {
 
     /// The image of the members. Default: the operator's node image when the cluster is made.
     ///
-    /// A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A member
-    /// takes a new image when its pod is next made.
+    /// A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A change
+    /// restarts the members, one at a time.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub image: Image,
 
@@ -253,8 +253,7 @@ pub struct KvClusterSpec {
 
     /// Timing and batching of the replication between members.
     ///
-    /// A member takes a change when its pod is next made. The Progressing condition names the pods that are
-    /// outdated.
+    /// A change restarts the members, one at a time.
     #[serde(default)]
     pub replication: Replication,
 

@@ -106,7 +106,7 @@ where
     };
     let watch = events.for_each(move |seen| {
         match seen {
-            Ok(Seen::Event(event)) => noted.note(event.modify(trim)),
+            Ok(Seen::Event(event)) => noted.note(event.modify(|object| shrink(object, trim))),
             Ok(Seen::Unreadable(object)) => noted.remove(&object),
             Err(error) => tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "a watch broke and is begun again"),
         }
@@ -114,6 +114,12 @@ where
     });
     watches.push(watch.boxed());
     kept
+}
+
+/// A copy has no spare capacity. A list that was read and then filtered has: room for four volumes of a pod, where one is kept, is 10 KiB.
+fn shrink<K: Clone>(object: &mut K, trim: fn(&mut K)) {
+    trim(object);
+    *object = object.clone();
 }
 
 /// What keeps a store and its index as a watch tells.

@@ -183,6 +183,9 @@ fn trim(pod: &mut Pod) {
     if let Some(status) = &mut pod.status {
         let conditions = status.conditions.take().unwrap_or_default();
         let read = |condition: &PodCondition| matches!(condition.type_.as_str(), "Ready" | "PodScheduled");
+        for container in status.container_statuses.iter_mut().flatten() {
+            (container.resources, container.allocated_resources, container.volume_mounts) = (None, None, None);
+        }
         *status = PodStatus {
             pod_ip: status.pod_ip.take(),
             phase: status.phase.take(),

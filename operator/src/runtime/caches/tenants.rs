@@ -34,9 +34,6 @@ pub fn trim(tenant: &mut Tenant) {
     let metadata = &mut tenant.metadata;
     (metadata.managed_fields, metadata.owner_references) = (None, None);
     (metadata.annotations, metadata.labels) = (None, None);
-    if let Some(status) = &mut tenant.status {
-        status.conditions.shrink_to_fit();
-    }
 }
 
 impl TenantIndex {

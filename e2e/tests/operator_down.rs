@@ -21,6 +21,7 @@ impl Drop for OperatorReturns {
     }
 }
 
+/// covers row 145
 #[test]
 fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;

@@ -52,6 +52,7 @@ impl Fence for Deposed {
     }
 }
 
+/// covers row 144
 #[test]
 fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()> {
     let namespace = Namespace::new("handover")?;

@@ -12,6 +12,7 @@ use serde_json::json;
 const CLUSTER: &str = "kvcluster/trusted";
 
 /// On request, and then because its Secret is lost: no restart, no failed write.
+/// covers row 140
 #[test]
 fn the_authority_is_rotated_under_load() -> Result<()> {
     let namespace = Namespace::new("trust")?;

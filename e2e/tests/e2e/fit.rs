@@ -9,6 +9,7 @@ use kvfleet_e2e::{
 
 const CLUSTER: &str = "kvcluster/fit";
 
+/// covers row 136
 #[test]
 fn a_member_runs_under_an_assigned_id_and_inherits_labels_without_a_restart() -> Result<()> {
     let namespace = Namespace::new("fit")?;
@@ -38,6 +39,7 @@ fn a_member_runs_under_an_assigned_id_and_inherits_labels_without_a_restart() ->
     Ok(())
 }
 
+/// covers row 135
 #[test]
 fn members_that_must_be_apart_never_share_a_node() -> Result<()> {
     let namespace = Namespace::new("spread")?;

@@ -15,6 +15,7 @@ fn release(namespace: &Namespace, manifest: &str, timeout: &str) -> Result<Outpu
     helm.output().context("helm cannot be started")
 }
 
+/// covers row 143
 #[test]
 fn a_release_is_done_when_it_is_ready_and_fails_when_it_is_stalled() -> Result<()> {
     let namespace = Namespace::new("gitops")?;

@@ -9,6 +9,7 @@ use kvfleet_e2e::{
 const CLUSTER: &str = "kvcluster/sleepy";
 
 /// The same members wake on the same claims, with every acknowledged write and with certificates made in the meantime.
+/// covers row 141
 #[test]
 fn a_hibernated_cluster_wakes_as_it_was() -> Result<()> {
     let namespace = Namespace::new("hibernate")?;

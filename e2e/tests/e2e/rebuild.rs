@@ -16,6 +16,7 @@ fn followers(namespace: &Namespace) -> Result<Vec<String>> {
 
 /// The primary survives, so the oracle may ask for every acknowledged write. Both followers return with their data: a majority of the old
 /// group.
+/// covers row 142
 #[test]
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;

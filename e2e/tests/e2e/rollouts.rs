@@ -20,6 +20,7 @@ fn of_pods(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BTree
 }
 
 /// All three restart on request while clients write, the primary last; no acknowledged write is missing.
+/// covers row 125
 #[test]
 fn members_restart_on_request() -> Result<()> {
     let namespace = Namespace::new("rollout")?;
@@ -52,6 +53,7 @@ fn members_restart_on_request() -> Result<()> {
 }
 
 /// An image that does not exist reaches one member. The others serve; the field is taken back, and that member heals without a person.
+/// covers row 126
 #[test]
 fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let namespace = Namespace::new("image")?;
@@ -88,6 +90,7 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
 }
 
 /// Whatever is done to the StatefulSet by hand is taken back, and a pod that it did not touch keeps running.
+/// covers row 130
 #[test]
 fn a_stateful_set_that_is_edited_is_put_back() -> Result<()> {
     let namespace = Namespace::new("set")?;
@@ -115,6 +118,7 @@ fn a_stateful_set_that_is_edited_is_put_back() -> Result<()> {
 }
 
 /// The primary is fenced: another member leads, and the pod stays as it is, out of service, until the field is removed.
+/// covers row 128
 #[test]
 fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
     let namespace = Namespace::new("fence")?;

@@ -8,6 +8,7 @@ use kvfleet_e2e::{
 };
 
 /// 1 → 2 shards under load: nothing is lost or restarted, a new tenant goes to the new shard, and every pod answers for both tenants.
+/// covers row 137
 #[test]
 fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() -> Result<()> {
     let namespace = Namespace::new("shards")?;

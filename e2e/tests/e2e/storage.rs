@@ -44,6 +44,7 @@ fn resize(namespace: &Namespace, size: &str) -> Result<()> {
 
 /// A class that cannot expand is named and the size can be taken back; then the volume grows by an edit and by itself, without a restart;
 /// new members get the grown size, and their volumes go with them.
+/// covers row 131
 #[test]
 fn volumes_grow_without_a_restart() -> Result<()> {
     let namespace = Namespace::new("growth")?;
@@ -88,6 +89,7 @@ fn volumes_grow_without_a_restart() -> Result<()> {
 }
 
 /// Under load: first the primary's pod and claim are deleted, which is timed; then the two other claims at once, while their pods run.
+/// covers row 132
 #[test]
 fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     let namespace = Namespace::new("claims")?;
@@ -126,6 +128,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
 }
 
 /// The cluster grows into a claim of its own that is bound to a disk of a node that does not exist.
+/// covers row 133
 #[test]
 fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
     let namespace = Namespace::new("stranded")?;

@@ -12,6 +12,7 @@ use kvfleet_e2e::{
 
 const SOON: Duration = Duration::from_secs(30);
 
+/// covers row 138
 #[test]
 fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     let (storage, apps, stranger) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("stranger")?);
@@ -65,6 +66,7 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     await_event(&stranger, "DataNotDeleted")
 }
 
+/// covers row 139
 #[test]
 fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
     let namespace = Namespace::new("rotation")?;

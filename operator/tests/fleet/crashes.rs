@@ -12,6 +12,7 @@ use crate::{
     sizes::{seeded, size},
 };
 
+/// covers row 146
 #[test]
 fn a_crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     beside_undisturbed(async {

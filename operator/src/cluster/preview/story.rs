@@ -88,6 +88,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::config;
 
+    /// covers row 129
     #[test]
     fn an_edit_is_told_to_its_end_or_to_what_it_waits_for() {
         let mut world = World::running(3);

@@ -99,6 +99,7 @@ fn an_image_that_cannot_read_the_data_restarts_no_member() {
     }
 }
 
+/// covers row 127
 #[test]
 fn a_window_delays_the_rollout_and_no_replacement() {
     let mut world = World::running(3);

@@ -174,6 +174,11 @@ bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespac
 	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
 	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin tenants -- $(or $(BARS),thousand edits namespaces uninstalled)
 
+.PHONY: bench-endurance
+bench-endurance: ## the operator's writes beside a load, and a stopped API server, 10 min each; BARS=outage for one
+	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
+	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin endurance -- $(or $(BARS),writes outage)
+
 .PHONY: features
 features: ## how many rows of docs/features.md work, and what the others lack
 	@cargo run --locked --quiet -p kvfleet-proof --bin features

@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{kubectl, process, wait};
+use crate::{kubectl, process::Process, wait};
 
 /// Long enough for pods to be scheduled, started and formed on a busy two-core machine; the tests that promise a time check it themselves.
 pub const PATIENCE: Duration = Duration::from_secs(120);
@@ -109,6 +109,28 @@ impl Namespace {
     pub fn await_condition(&self, object: &str, condition: &str, status: &str) -> Result<Duration> {
         let what = format!("{object} {condition}={status}");
         wait::until_true(&what, PATIENCE, || self.condition(object, condition, status))
+    }
+
+    /// Awaits what follows Ready by a look of the operator: the count of tenants, and the feature level, which rises in a new group.
+    ///
+    /// # Errors
+    /// When it takes longer than [`PATIENCE`].
+    pub fn settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
+        wait::until_true("the level and the tenants in status", PATIENCE, || {
+            let object = self.json(&["get", "kvcluster", cluster])?;
+            Ok(object.pointer("/status/shards/0/level") == Some(&4.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
+        })
+    }
+
+    /// Sets a Tenant's requests a second, and waits until that is in force.
+    ///
+    /// # Errors
+    /// When it is refused, or takes longer than [`PATIENCE`].
+    pub fn set_rate(&self, tenant: &str, requests: u32) -> Result<()> {
+        let tenant = format!("tenant/{tenant}");
+        let change = serde_json::json!({ "spec": { "rateLimit": { "requestsPerSecond": requests } } });
+        self.patch(&tenant, &change.to_string())?;
+        self.ready(&tenant).map(drop)
     }
 
     /// The members of a KvCluster's first shard that vote: the id of each, by pod.
@@ -213,7 +235,7 @@ impl Namespace {
     /// # Errors
     /// When there is not exactly one such process, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
     pub fn kill(&self, pod: &str) -> Result<()> {
-        process::signal(&self.name, pod, "kvnode", "KILL")
+        Process::find(&self.name, pod, "kvnode")?.signal("KILL")
     }
 
     fn arguments<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {

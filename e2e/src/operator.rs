@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{chart::NAMESPACE, process};
+use crate::{chart::NAMESPACE, process::Process};
 
 /// `kubectl` in the operator's namespace.
 ///
@@ -28,9 +28,9 @@ pub fn active() -> Result<String> {
 /// Sends a signal to a replica.
 ///
 /// # Errors
-/// As [`process::signal`].
+/// As [`Process::signal`].
 pub fn signal(pod: &str, signal: &str) -> Result<()> {
-    process::signal(NAMESPACE, pod, "kvfleet-operator", signal)
+    Process::find(NAMESPACE, pod, "kvfleet-operator")?.signal(signal)
 }
 
 /// What one replica, or any, has written in a namespace, by the API server's audit log.

@@ -4,13 +4,18 @@ use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Read},
     process::{Child, Stdio},
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::{kubectl, load, manifest, namespace::Namespace};
+use crate::{
+    kubectl, load, manifest,
+    namespace::{Namespace, PATIENCE},
+    wait,
+};
 
 /// The pod, ready to be used. It goes with its namespace.
 #[derive(Debug)]
@@ -141,19 +146,62 @@ impl RunningLoad {
     }
 }
 
+/// A load run in a pod of its own: unlike a [`RunningLoad`] it goes on without the API server.
+#[derive(Debug)]
+pub struct DetachedLoad<'a> {
+    namespace: &'a Namespace,
+}
+
+impl<'a> DetachedLoad<'a> {
+    /// Returns once writes are acknowledged.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn start(namespace: &'a Namespace, Credentials { endpoint, token }: &Credentials, span: Duration) -> Result<Self> {
+        let seconds = format!("--seconds={}", span.as_secs());
+        start_pod(
+            namespace,
+            "load",
+            &["load", "--workers=4", "--endpoint", endpoint, "--token", token, &seconds],
+        )?;
+        wait::until_true("the load starts", PATIENCE, || {
+            Ok(namespace.kubectl(&["logs", "load"])?.contains("started"))
+        })?;
+        Ok(DetachedLoad { namespace })
+    }
+
+    /// Waits until the run is over and everything is read back.
+    ///
+    /// # Errors
+    /// When it failed.
+    pub fn report(self) -> Result<load::Report> {
+        let text = self.namespace.kubectl(&["logs", "--follow", "load"])?;
+        serde_json::from_str(text.lines().last().unwrap_or_default()).with_context(|| format!("the load run printed no report: {text}"))
+    }
+}
+
+fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str]) -> Result<()> {
+    let container = json!({
+        "name": "probe", "image": "localhost/kvfleet-probe:dev", "imagePullPolicy": "Never", "args": arguments,
+        "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
+    });
+    let spec = json!({
+        "automountServiceAccountToken": false, "terminationGracePeriodSeconds": 1, "restartPolicy": "Never", "containers": [container],
+        "securityContext": { "runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": { "type": "RuntimeDefault" } },
+    });
+    namespace.apply(&json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name }, "spec": spec }).to_string())?;
+    namespace
+        .kubectl(&["wait", "pod", name, "--for=condition=Ready", "--timeout=120s"])
+        .map(drop)
+}
+
 impl<'a> Probe<'a> {
     /// Starts the pod and waits until it runs.
     ///
     /// # Errors
     /// When it does not start.
     pub fn start(namespace: &'a Namespace) -> Result<Self> {
-        namespace.apply(
-            "apiVersion: v1\nkind: Pod\nmetadata: {name: probe}\nspec:\n  automountServiceAccountToken: false\n  terminationGracePeriodSeconds: 1\n  \
-             securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}\n  containers:\n  - name: probe\n    \
-             image: localhost/kvfleet-probe:dev\n    imagePullPolicy: Never\n    args: [idle]\n    \
-             securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}\n",
-        )?;
-        namespace.kubectl(&["wait", "pod/probe", "--for=condition=Ready", "--timeout=120s"])?;
+        start_pod(namespace, "probe", &["idle"])?;
         Ok(Probe { namespace })
     }
 

@@ -6,31 +6,59 @@ use anyhow::{Context, Result};
 
 use crate::kubectl;
 
-/// Sends `KILL`, `STOP` or another signal to the process of this program. Linux keeps 15 bytes of a program's name.
+/// A program in a pod. Once found, it can be reached without the API server.
+#[derive(Debug)]
+pub struct Process {
+    node: String,
+    pod_uid: String,
+    program: String,
+}
+
+impl Process {
+    /// Looks up where the pod runs.
+    ///
+    /// # Errors
+    /// When the pod cannot be read.
+    pub fn find(namespace: &str, pod: &str, program: &str) -> Result<Self> {
+        let field = |path: &str| kubectl::run(&["--namespace", namespace, "get", "pod", pod, "-o", &format!("jsonpath={{{path}}}")]);
+        Ok(Process {
+            node: field(".spec.nodeName")?,
+            pod_uid: field(".metadata.uid")?,
+            program: program.to_owned(),
+        })
+    }
+
+    /// Sends `KILL`, `STOP` or another signal.
+    ///
+    /// # Errors
+    /// When there is not exactly one such process.
+    pub fn signal(&self, signal: &str) -> Result<()> {
+        let Process { node, pod_uid, program } = self;
+        // Linux keeps 15 bytes of a program's name.
+        let script = format!(
+            "for p in /proc/[0-9]*; do \
+               if [ \"$(cat $p/comm 2> /dev/null)\" = {program:.15} ] && grep -q '{pod_uid}\\|{}' $p/cgroup 2> /dev/null; then kill -s {signal} ${{p#/proc/}} && echo sent; fi; \
+             done",
+            pod_uid.replace('-', "_")
+        );
+        let text = on_node(node, &script)?;
+        anyhow::ensure!(text.trim() == "sent", "not exactly one {self:?}: `{text}`");
+        Ok(())
+    }
+}
+
+/// Runs a shell script on a kind node and gives its output.
 ///
 /// # Errors
-/// When there is not exactly one such process, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
-pub fn signal(namespace: &str, pod: &str, program: &str, signal: &str) -> Result<()> {
-    let field = |path: &str| kubectl::run(&["--namespace", namespace, "get", "pod", pod, "-o", &format!("jsonpath={{{path}}}")]);
-    let node = field(".spec.nodeName")?;
-    let uid = field(".metadata.uid")?;
-    let script = format!(
-        "for p in /proc/[0-9]*; do \
-               if [ \"$(cat $p/comm 2> /dev/null)\" = {program:.15} ] && grep -q '{uid}\\|{}' $p/cgroup 2> /dev/null; then kill -s {signal} ${{p#/proc/}} && echo sent; fi; \
-             done",
-        uid.replace('-', "_")
-    );
+/// When it fails, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
+pub fn on_node(node: &str, script: &str) -> Result<String> {
     let engine =
         std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: docker or podman, whichever runs the kind nodes")?;
     let output = Command::new(&engine)
-        .args(["exec", &node, "sh", "-c", &script])
+        .args(["exec", node, "sh", "-c", script])
         .output()
         .with_context(|| engine.clone())?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    anyhow::ensure!(
-        text.trim() == "sent",
-        "{engine} exec {node}: `{text}` {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
+    let errors = String::from_utf8_lossy(&output.stderr);
+    anyhow::ensure!(output.status.success(), "{engine} exec {node}: {errors}");
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -22,6 +22,7 @@ const CONTROL_PLANE: &str = "--selector=node-role.kubernetes.io/control-plane";
 const WORKERS: &str = "--selector=!node-role.kubernetes.io/control-plane";
 const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
 
+/// covers row 134
 #[test]
 fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let workers = kubectl::run(&["get", "nodes", WORKERS, "-o", "name"])?;
@@ -43,21 +44,15 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     report.assert_sound();
 
     // Kubernetes takes 40 to 60 s to remove the pods of a deleted node. What is written at full speed for so long takes minutes to read back.
-    set_rate(&namespace, 200)?;
+    namespace.set_rate("acme", 200)?;
     let mut load = probe.load(&acme, "loss", 4, UNTIL_ENDED)?;
     lose(&namespace)?;
     load.end();
-    set_rate(&namespace, 1_000_000)?;
+    namespace.set_rate("acme", 1_000_000)?;
     let report = load.report()?;
     println!("a node lost under load: {report:?}");
     report.assert_sound();
     Ok(())
-}
-
-fn set_rate(namespace: &Namespace, requests: u32) -> Result<()> {
-    let change = serde_json::json!({ "spec": { "rateLimit": { "requestsPerSecond": requests } } });
-    namespace.patch("tenant/acme", &change.to_string())?;
-    namespace.ready("tenant/acme").map(drop)
 }
 
 /// Leaves the workers empty, and the control plane closed to members.

@@ -3,16 +3,21 @@
 //! Each run writes from a pod through the Service while all three members restart, and reads every acknowledged write back. The clients do
 //! not retry: a request that fails is one that an application would have to send again.
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{Credentials, Probe, UNTIL_ENDED},
+    probe::{self, UNTIL_ENDED},
 };
 
 #[derive(Parser)]
 struct Arguments {
+    /// Clusters that are made, one after the other.
+    #[arg(long, default_value_t = 9)]
+    formations: u32,
     /// Rolling restarts.
     #[arg(long, default_value_t = 20)]
     runs: u32,
@@ -22,14 +27,13 @@ struct Arguments {
 }
 
 fn main() -> Result<()> {
-    let Arguments { runs, workers } = Arguments::parse();
+    let Arguments { formations, runs, workers } = Arguments::parse();
     let namespace = Namespace::new("bench")?;
-    let probe = Probe::start(&namespace)?;
-    namespace.apply(&manifest::store("bench", 3, "  quota: {keys: 100000000, storage: 100Gi}"))?;
-    let ready = namespace.ready("kvcluster/bench")?;
-    println!("KvCluster of 3 Ready after {:.1} s (bar: 8 s)", ready.as_secs_f64());
-    namespace.ready("tenant/acme")?;
-    let acme = Credentials::of(&namespace, "acme")?;
+    let mut times = (0..formations).map(|number| form(&namespace, number)).collect::<Result<Vec<_>>>()?;
+    times.sort();
+    let ready = *times.get(times.len() / 2).context("no formations")?;
+    println!("KvCluster of 3 Ready after a median of {ready:.1?} (bar: 8 s): {times:.1?}");
+    let (probe, acme) = probe::store(&namespace, "bench", 3, "  quota: {keys: 100000000, storage: 100Gi}")?;
 
     let (mut gaps, mut requests, mut failed) = (Vec::new(), 0, 0);
     for run in 0..runs {
@@ -52,6 +56,19 @@ fn main() -> Result<()> {
     let retried = 100.0 * failed as f64 / requests as f64;
     println!("{runs} rolling restarts, {requests} writes, no acknowledged one lost");
     println!("largest gap of a run: median {median:.0} ms, p99 {p99:.0} ms (bar: 300 ms); to be retried: {retried:.3}% (bar: 0.1%)");
-    ensure!(*p99 <= 300.0 && retried <= 0.1, "a bar is missed");
+    ensure!(
+        ready <= Duration::from_secs(8) && *p99 <= 300.0 && retried <= 0.1,
+        "a bar is missed"
+    );
     Ok(())
+}
+
+/// From before `kubectl apply` until `kubectl wait` ends: a watch, because polling would take the processor from what is measured.
+fn form(namespace: &Namespace, number: u32) -> Result<Duration> {
+    let (name, begun) = (format!("new{number}"), Instant::now());
+    namespace.apply(&manifest::cluster(&name, 3))?;
+    namespace.kubectl(&["wait", "kvcluster", &name, "--for=condition=Ready", "--timeout=120s"])?;
+    let took = begun.elapsed();
+    namespace.kubectl(&["delete", "kvcluster", &name, "--cascade=foreground", "--timeout=120s"])?;
+    Ok(took)
 }

@@ -62,14 +62,15 @@ fn apply_tenants(namespace: &Namespace, count: usize, more: &str) -> Result<()> 
         .map(|number| manifest::tenant(&format!("t{number}"), "prod", more))
         .collect();
     let arguments = ["-n", &namespace.name, "apply", "--server-side", "-f", "-"];
+    side_by_side(all.chunks(250), |part| kubectl::run_with_input(&arguments, &part.join("---\n")))
+}
+
+fn side_by_side<T: Send>(parts: impl Iterator<Item = T>, work: impl Fn(T) -> Result<String> + Sync) -> Result<()> {
     thread::scope(|scope| {
-        let parts: Vec<_> = all
-            .chunks(250)
-            .map(|part| scope.spawn(|| kubectl::run_with_input(&arguments, &part.join("---\n"))))
-            .collect();
-        parts
+        let threads: Vec<_> = parts.map(|part| scope.spawn(|| work(part))).collect();
+        threads
             .into_iter()
-            .try_for_each(|part| part.join().ok().context("kubectl's thread panicked")?.map(drop))
+            .try_for_each(|thread| thread.join().ok().context("kubectl's thread panicked")?.map(drop))
     })
 }
 
@@ -171,12 +172,12 @@ fn delete(namespaces: &[Namespace]) -> Result<()> {
         Some("rolebindings,secrets"),
         Some("statefulsets,pods"),
     ];
-    for (namespace, first) in namespaces.iter().zip(firsts.iter().cycle()) {
+    side_by_side(namespaces.iter().zip(firsts.iter().cycle()), |(namespace, first)| {
         if let Some(kinds) = first {
             namespace.kubectl(&["delete", kinds, "--all", "--wait=false"])?;
         }
-        kubectl::run(&["delete", "namespace", &namespace.name, "--wait=false"])?;
-    }
+        kubectl::run(&["delete", "namespace", &namespace.name, "--wait=false"])
+    })?;
     let mut arguments = vec!["delete", "namespace", "--ignore-not-found", "--timeout=120s"];
     arguments.extend(namespaces.iter().map(|namespace| namespace.name.as_str()));
     kubectl::run(&arguments)?;

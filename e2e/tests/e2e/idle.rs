@@ -3,12 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use kvfleet_e2e::{
-    manifest,
-    namespace::{Namespace, PATIENCE},
-    operator::writes,
-    wait,
-};
+use kvfleet_e2e::{manifest, namespace::Namespace, operator::writes};
 use serde_json::Value;
 
 /// How long nothing may be written.
@@ -23,11 +18,7 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     namespace.apply(&manifest::store("idle", 3, ""))?;
     namespace.ready("kvcluster/idle")?;
     namespace.ready("tenant/acme")?;
-    // What follows Ready by a look of the operator at the members: a tenant more, and the feature level, which rises when the group has formed.
-    wait::until_true("the level and the tenant in status", PATIENCE, || {
-        let status = &namespace.json(&["get", "kvcluster", "idle"])?["status"];
-        Ok(status["shards"][0]["level"] == 4 && status["tenants"] == 1)
-    })?;
+    namespace.settled("idle", 1)?;
     // On a busy machine a cluster may elect, or a probe fail, while no one touches it. Then something has changed, and is written at once or a
     // little later: that minute and the next are no quiet ones, and do not count.
     let (mut quiet, mut state, mut before, mut changed) = (Duration::ZERO, state(&namespace)?, writes(&namespace.name, None)?, false);

@@ -19,6 +19,7 @@ mod metrics;
 mod names;
 mod notes;
 mod objects;
+mod orphan;
 mod outcome;
 mod place;
 mod rejection;

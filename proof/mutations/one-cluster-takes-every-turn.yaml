@@ -1,7 +1,7 @@
 proves: the Tenants of a cluster that is slow to answer leave places to those of the others
 file: operator/src/tenant/turns.rs
 find: |2-
-          if queue.asking < queue.most() {
+  held + AT_A_TIME.saturating_sub(asking.len())
 replace: |2-
-          if queue.asking < usize::MAX {
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::turns::tests::"]
+  AT_A_TIME
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::turns::tests::all_shards"]

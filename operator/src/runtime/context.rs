@@ -2,7 +2,10 @@
 //!
 //! In: the configuration and what `run` has opened. Out: [`Context`]. Absent: any decision.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use kube::{Client, Resource, runtime::events::EventType};
 
@@ -14,10 +17,11 @@ use super::{
     lease::guard::LeaseGuard,
     metrics::Metrics,
     secret_changes::SecretChanges,
+    terminating::Terminating,
     triggers::Triggers,
     watchdog::Watchdog,
 };
-use crate::config::Config;
+use crate::{config::Config, error::Error};
 
 /// How long a pass waits for an event to be written. An event is news; the pass is what keeps the cluster.
 const EVENT: Duration = Duration::from_secs(2);
@@ -42,6 +46,7 @@ pub struct Context {
     /// Whether what was read from Secrets still holds.
     pub secrets: Arc<SecretChanges>,
     pub metrics: Metrics,
+    pub terminating: Terminating,
     recorder: Recorder,
 }
 
@@ -61,6 +66,7 @@ impl Context {
             admins: AdminClients::new(client.clone(), guard, secrets.clone()),
             secrets,
             applied: Applied::default(),
+            terminating: Terminating::default(),
             client,
             config,
             caches,
@@ -75,6 +81,9 @@ impl Context {
     where
         K: Resource<DynamicType = ()>,
     {
+        if self.terminating.holds(object) {
+            return;
+        }
         let happened = Happened {
             regarding: object.object_ref(&()),
             type_,
@@ -82,8 +91,10 @@ impl Context {
             action: action.to_owned(),
             note,
         };
-        match tokio::time::timeout(EVENT, self.recorder.publish(happened)).await {
+        let written = tokio::time::timeout(EVENT, self.recorder.publish(happened)).await;
+        match written.map(|written| written.map_err(Error::kubernetes("write an event"))) {
             Ok(Ok(())) => {}
+            Ok(Err(error)) if error.is_namespace_terminating() => self.terminating.note(object, &self.caches, Instant::now()),
             Ok(Err(error)) => tracing::warn!(reason, error = %crate::error::chain(&error), "an event could not be written"),
             Err(_) => tracing::warn!(reason, timeout = ?EVENT, "an event could not be written in time"),
         }
@@ -95,6 +106,7 @@ impl Context {
             tokio::time::sleep(TIDY).await;
             self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
             self.applied.retain_cached(&self.caches);
+            self.terminating.tidy();
         }
     }
 }

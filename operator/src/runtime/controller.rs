@@ -25,10 +25,10 @@ use super::{
     key::{Key, key, reference},
     memory::{Memories, Memory},
     metrics::controller::ControllerMetrics,
-    retry,
+    retry, terminating,
     watchdog::{Known, Looks},
 };
-use crate::error::Error;
+use crate::error::{Error, chain};
 
 /// Timers that are due within this of each other wake the process once: at rest, waking costs as much as the work.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
@@ -72,6 +72,7 @@ pub trait Reconciler: Send + Sync + 'static {
 
 /// What the looks at the objects of one kind share.
 struct Work<R: Reconciler> {
+    context: Arc<Context>,
     reconciler: R,
     stores: Vec<Store<R::Object>>,
     looks: Arc<Looks>,
@@ -81,13 +82,14 @@ struct Work<R: Reconciler> {
 
 /// Looks at objects for as long as it is polled; looks under way end when it is dropped. No look begins before the caches are filled.
 pub async fn run<R: Reconciler>(
-    context: &Context,
+    context: &Arc<Context>,
     reconciler: R,
     scopes: Vec<Kept<R::Object>>,
     triggers: Vec<UnboundedReceiver<ObjectRef<R::Object>>>,
 ) {
     let workers = context.config.max_concurrent_reconciles;
     let work = Arc::new(Work {
+        context: context.clone(),
         reconciler,
         stores: scopes.iter().map(|kept| kept.store.clone()).collect(),
         looks: context.watchdog.add(R::KIND, there(scopes, context.caches.are_filled())),
@@ -160,8 +162,13 @@ impl<R: Reconciler> Work<R> {
         let object = self.get(&key)?;
         let begun = Instant::now();
         self.looks.begin(key.clone(), object.meta().generation.unwrap_or_default(), begun);
+        if let Some(rest) = self.context.terminating.rest(&*object, begun) {
+            self.looks.end(&key, Some(rest), begun);
+            return Some(rest);
+        }
         let mut memory = self.memories.take(&key, object.meta().uid.clone());
-        memory.has_changed = cause != Cause::Timer;
+        // What changed during a rest has had no look.
+        memory.has_changed = cause != Cause::Timer || self.context.terminating.holds(&*object);
         // Boxed, as its steps are: a future that holds all of them would be copied as a whole at each spawn.
         let again = match Box::pin(self.reconciler.reconcile(&object, &mut memory)).await {
             Ok(again) => {
@@ -170,9 +177,7 @@ impl<R: Reconciler> Work<R> {
                 again
             }
             Err(error) => {
-                retry::log(R::KIND, &key, &error, memory.failures);
-                let longest = self.reconciler.longest_pause(&object, &memory.notes);
-                let again = retry::pause(&error, memory.failures).min(longest);
+                let again = self.pause(&object, &error, &memory);
                 memory.failures = memory.failures.saturating_add(1);
                 self.metrics.count_failure();
                 Some(again)
@@ -184,4 +189,21 @@ impl<R: Reconciler> Work<R> {
         self.memories.put(key, memory, objects, |key| self.get(key).is_some());
         again
     }
+
+    /// Tells of a look that failed, and says when to try again.
+    fn pause(&self, object: &R::Object, error: &Error, memory: &Memory<R::Notes>) -> Duration {
+        let (context, key) = (&self.context, key(object));
+        if error.is_namespace_terminating() {
+            context.terminating.note(object, &context.caches, Instant::now());
+        }
+        if context.terminating.holds(object) && object.meta().deletion_timestamp.is_none() {
+            tracing::debug!(namespace = key.0, name = key.1, error = chain(error), "goes with its namespace");
+            return terminating::REST;
+        }
+        retry::log(R::KIND, &key, error, memory.failures);
+        retry::pause(error, memory.failures).min(self.reconciler.longest_pause(object, &memory.notes))
+    }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,7 @@
 //! In: a Tenant that is being deleted. Out: nothing of it is left, then the finalizer is lifted. It looks at less than a reconciliation
 //! does, so that a spec which is refused can still be deleted. Absent: Tenants without the finalizer, which [`super::survey`] releases.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kube::{Api, runtime::events::EventType};
 use kvfleet_api::{
@@ -79,14 +79,18 @@ pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result
             }
         }
     }
-    match remove_secret(shared, tenant, names).await {
-        Ok(()) => {}
-        // A namespace that goes takes the right on Secrets first, and the Secret itself with it. Waiting for the right would keep the
-        // finalizer, and with it the namespace, permanently. With `watchNamespaces` the right is the chart's, and only its absence is seen.
-        Err(error) if error.is_namespace_terminating() || error.lacks_right() && !shared.context.config.watch_namespaces.is_empty() => {}
-        Err(error) => return Err(error),
+    let context = &shared.context;
+    // A namespace that goes takes the right on Secrets first, and the Secret itself with it. Waiting for the right would keep the
+    // finalizer, and with it the namespace, permanently. With `watchNamespaces` the right is the chart's, and only its absence is seen.
+    if !context.terminating.holds(tenant) {
+        match remove_secret(shared, tenant, names).await {
+            Ok(()) => {}
+            Err(error) if error.is_namespace_terminating() => context.terminating.note(tenant, &context.caches, Instant::now()),
+            Err(error) if error.lacks_right() && !context.config.watch_namespaces.is_empty() => {}
+            Err(error) => return Err(error),
+        }
     }
-    finalizer::remove(&shared.context.client, tenant).await?;
+    finalizer::remove(&context.client, tenant).await?;
     Ok(None)
 }
 

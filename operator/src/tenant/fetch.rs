@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kube::ResourceExt;
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
@@ -18,10 +18,13 @@ use super::{
     rejection::Rejection,
     route::{self, Found},
     shared::Shared,
-    turns::{Pass, Turn},
+    turns::{Asked, Pass, Turn},
     validate::Recorded,
 };
-use crate::error::{Error, chain};
+use crate::{
+    error::{Error, chain},
+    runtime::key::key,
+};
 
 pub struct Fetched {
     /// None also for a Tenant that has no consent and no data there: what is not fetched cannot leak.
@@ -155,16 +158,28 @@ async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvClus
     if let Some(why) = route::obstacle(cluster, tenant) {
         return Group::Unavailable(why);
     }
+    let (own, all) = route::searches(cluster, tenant);
+    if let Some(own) = own {
+        match search(shared, tenant, names, cluster, own).await {
+            Group::Unavailable(_) => {}
+            group => return group,
+        }
+    }
+    search(shared, tenant, names, cluster, all).await
+}
+
+/// In a turn of its own, so that a failure counts against those that were asked and no others.
+async fn search(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvCluster, asked: Asked) -> Group {
     let turns = &shared.turns;
-    let pass = match turns.take(&names.cluster, ObjectRef::from_obj(tenant), Instant::now()) {
+    let pass = match turns.take(&names.cluster, asked, key(tenant), Instant::now()) {
         Turn::Taken(pass) => pass,
         Turn::Waits(again) => return Group::Busy { again },
         Turn::Closed(why, again) => return Group::Unreachable { why, again },
     };
-    match route::find_name(&shared.context, cluster, tenant, &names.tenant).await {
+    match route::find_name(&shared.context, cluster, asked, &names.tenant).await {
         Ok(Found::Unknown(why)) => Group::Unavailable(why),
         Ok(Found::At(members, stored)) => {
-            turns.answered(&names.cluster);
+            turns.answered(&names.cluster, asked);
             Group::Reached {
                 members,
                 stored,
@@ -173,7 +188,7 @@ async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvClus
         }
         Err(error) => {
             let why = chain(&error);
-            let again = turns.asked_in_vain(&names.cluster, &why, Instant::now());
+            let again = turns.asked_in_vain(&names.cluster, asked, &why, Instant::now());
             Group::Unreachable { why, again }
         }
     }

@@ -26,6 +26,7 @@ use super::{
     rotation::{self, Tokens},
     route,
     shared::Shared,
+    turns::Asked,
     validate::{Validated, with_limits},
 };
 use crate::{
@@ -253,7 +254,9 @@ async fn settle(
                 }
                 Err(error) if error.kind() == Kind::Transient => {
                     let why = chain(&error);
-                    shared.turns.asked_in_vain(&names.cluster, &why, Instant::now());
+                    shared
+                        .turns
+                        .asked_in_vain(&names.cluster, Asked::Shard(members.shard()), &why, Instant::now());
                     return Ok(Placement::Unsettled(why));
                 }
                 Err(error) => return Err(error),
@@ -380,7 +383,9 @@ async fn put_or_postpone(
     put(members, name, &config).await
 }
 
-async fn put(members: &Members, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
+/// # Errors
+/// [`Error::Member`]
+pub async fn put(members: &Members, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
     members
         .ask("put the tenant", |client, address| async move {
             client.put_tenant(address, name, config).await

@@ -74,6 +74,8 @@ pub async fn run(shared: &Shared, mut changes: UnboundedReceiver<Change>) {
             }
             change = changes.next() => match change {
                 Some(Change::Cluster(cluster)) if !concerns.changed(shared, &cluster) => {}
+                // Anyone can name any number of clusters that do not exist.
+                Some(Change::TenantGone(cluster)) if caches.cluster(&cluster).is_none() => {}
                 Some(Change::Cluster(cluster) | Change::TenantGone(cluster)) => rounds.plan(cluster, Duration::ZERO),
                 None => return,
             },
@@ -88,6 +90,16 @@ fn interval(period: Duration) -> tokio::time::Interval {
     interval
 }
 
+/// The surveys that one tick begins: the oldest of each namespace, then the second oldest of each, and so on.
+fn first_of<'a>(due: impl Iterator<Item = (&'a Key, &'a Instant)>) -> Vec<Key> {
+    let mut due: Vec<_> = due.collect();
+    due.sort_unstable_by_key(|&(cluster, due)| (&cluster.0, due));
+    let namespaces = due.chunk_by(|(one, _), (other, _)| one.0 == other.0);
+    let mut ranked: Vec<_> = namespaces.flat_map(|own| own.iter().copied().enumerate()).collect();
+    ranked.sort_unstable_by_key(|&(rank, (_, due))| (rank, due));
+    ranked.into_iter().take(PER_TICK).map(|(_, (cluster, _))| cluster.clone()).collect()
+}
+
 impl Rounds<'_> {
     /// Has a cluster surveyed after this long at the latest.
     fn plan(&mut self, cluster: Key, pause: Duration) {
@@ -99,14 +111,7 @@ impl Rounds<'_> {
     fn tick(&mut self) {
         let now = Instant::now();
         let is_due = |(cluster, due): &(&Key, &Instant)| **due <= now && !self.busy.contains(&Task::Survey((*cluster).clone()));
-        let mut due: Vec<_> = self
-            .due
-            .iter()
-            .filter(is_due)
-            .map(|(cluster, due)| (*due, cluster.clone()))
-            .collect();
-        due.sort_unstable();
-        for (_, cluster) in due.into_iter().take(PER_TICK) {
+        for cluster in first_of(self.due.iter().filter(is_due)) {
             self.due.remove(&cluster);
             self.begin(Task::Survey(cluster));
         }
@@ -162,4 +167,18 @@ async fn carry_out(shared: &Shared, task: Task) -> (Task, Option<Surveyed>) {
         Task::Withdraw => shared.bindings.withdraw().await,
     }
     (task, None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_of_many_clusters_delays_no_survey_of_another() {
+        let (now, other) = (Instant::now(), ("other".to_owned(), "prod".to_owned()));
+        let mut due: HashMap<_, _> = (0..1_000).map(|number| (("apps".to_owned(), number.to_string()), now)).collect();
+        due.insert(other.clone(), now + TICK);
+        let first = first_of(due.iter());
+        assert_eq!((first.len(), &first[1]), (PER_TICK, &other));
+    }
 }

@@ -20,7 +20,7 @@ use kvfleet_crds::{
 };
 use serde_json::json;
 
-use super::{loads::Load, members::Members, names::Names, shared::Shared};
+use super::{loads::Load, members::Members, names::Names, shared::Shared, turns::Asked};
 use crate::{
     error::Error,
     runtime::{context::Context, key::key},
@@ -33,7 +33,7 @@ const STUCK_SECONDS: i64 = 120;
 pub enum Found {
     /// The shard that holds it, and what; or any shard, when every one has said that it does not.
     At(Members, Option<Box<TenantStatus>>),
-    /// A shard that may hold it cannot be asked, and why.
+    /// A shard that may hold it was not asked, and why.
     Unknown(String),
 }
 
@@ -118,25 +118,34 @@ pub fn obstacle(cluster: &KvCluster, tenant: &Tenant) -> Option<String> {
     availability(cluster, needed.unwrap_or(0)).err()
 }
 
-/// Looks for the name: on the Tenant's own shard, so that no other is needed for a tenant that is placed; then on all.
-///
+/// Where to look for the name: on the Tenant's own shard, so that no other is needed for a tenant that is placed; then on all.
+pub fn searches(cluster: &KvCluster, tenant: &Tenant) -> (Option<Asked>, Asked) {
+    if shards(cluster).len() == 1 {
+        return (None, Asked::Shard(0));
+    }
+    let own = recorded(tenant).filter(|shard| availability(cluster, *shard).is_ok());
+    (own.map(Asked::Shard), Asked::All)
+}
+
 /// # Errors
 /// [`Error::Member`]; [`Error::Waits`]
-pub async fn find_name(context: &Context, cluster: &KvCluster, tenant: &Tenant, name: &str) -> Result<Found, Error> {
-    let (own, others): (Vec<u32>, Vec<u32>) = serving(cluster).into_iter().partition(|shard| Some(*shard) == recorded(tenant));
-    let mut any = None;
-    for shards in [own, others] {
-        let mut holders = Vec::new();
-        for (members, stored) in try_join_all(shards.into_iter().map(|shard| read(context, cluster, shard, name))).await? {
-            match stored {
-                Some(stored) => holders.push((members, stored)),
-                None => any = Some(members),
-            }
+pub async fn find_name(context: &Context, cluster: &KvCluster, asked: Asked, name: &str) -> Result<Found, Error> {
+    let (read_from, others): (Vec<u32>, Vec<u32>) = serving(cluster)
+        .into_iter()
+        .partition(|shard| asked == Asked::All || asked == Asked::Shard(*shard));
+    let (mut holders, mut any) = (Vec::new(), None);
+    for (members, stored) in try_join_all(read_from.into_iter().map(|shard| read(context, cluster, shard, name))).await? {
+        match stored {
+            Some(stored) => holders.push((members, stored)),
+            None => any = Some(members),
         }
-        // A write that an earlier operator left under way may have put the name on a second shard. No token was made for that one, so it is empty.
-        if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.usage.keys) {
-            return Ok(Found::At(members, Some(Box::new(stored))));
-        }
+    }
+    // A write that an earlier operator left under way may have put the name on a second shard. No token was made for that one, so it is empty.
+    if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.usage.keys) {
+        return Ok(Found::At(members, Some(Box::new(stored))));
+    }
+    if !others.is_empty() {
+        return Ok(Found::Unknown("another shard may hold the tenant".to_owned()));
     }
     Ok(match (unasked(cluster, |shard| has_data(context, cluster, shard)), any) {
         (None, Some(members)) => Found::At(members, None),
@@ -247,6 +256,8 @@ mod tests {
         for (shard, why) in [(0, None), (1, Some("shard 1 of the KvCluster prod is not available: m"))] {
             tenant.status.get_or_insert_default().shard = Some(shard);
             assert_eq!(obstacle(&cluster, &tenant).as_deref(), why);
+            let own = why.is_none().then_some(Asked::Shard(shard));
+            assert_eq!(searches(&cluster, &tenant), (own, Asked::All));
         }
     }
 }

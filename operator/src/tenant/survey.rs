@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use kube::runtime::reflector::ObjectRef;
 use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
 use kvfleet_crds::{
     KvCluster, Tenant,
@@ -20,11 +20,12 @@ use super::{
     figures::Figure,
     finalizer,
     members::Members,
-    place::release,
+    orphan,
     route::{self, availability},
     shared::Shared,
     standing::ShardKey,
     status::has_usage_moved,
+    turns::Asked,
 };
 use crate::{
     error::Error,
@@ -85,6 +86,9 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
     }
     // A shard that does not answer keeps no other from being surveyed.
     let mut lists = join_all(serving.into_iter().map(|shard| list(context, &cluster, shard))).await;
+    if lists.iter().all(Result::is_ok) {
+        shared.turns.answered(cluster_key, Asked::All);
+    }
     if lists.iter().any(Result::is_ok) {
         lists.retain(Result::is_ok);
     }
@@ -92,8 +96,8 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
     let mut stored: Vec<(&Members, &TenantStatus)> = Vec::new();
     for (members, tenants) in &lists {
         stored.extend(tenants.iter().map(|tenant| (members, tenant)));
+        shared.turns.answered(cluster_key, Asked::Shard(members.shard()));
     }
-    shared.turns.answered(cluster_key);
 
     let mut tenants = context.caches.tenants(cluster_key);
     tenants.retain(|tenant| !is_left_to_others(tenant));
@@ -123,11 +127,8 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
             context.triggers.tenant(ObjectRef::from_obj(&**tenant));
         }
     }
-    // During a pause, what has no Tenant any more waits for its release.
-    for (members, orphan) in orphans {
-        if !paused && orphan.state == TenantState::Active && is_gone(context, orphan).await? {
-            release(members, orphan).await?;
-        }
+    for (members, stored) in orphans {
+        Box::pin(orphan::settle(shared, &cluster, members, stored)).await?;
     }
     surveyed.signer = shared.signers.fingerprint(&cluster).await;
     Ok(Some(surveyed))
@@ -159,26 +160,6 @@ fn needs_a_look(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&Ten
 /// Deleted, and held only by the finalizers of others. It follows neither consent nor revocation any more, so it counts as gone.
 fn is_left_to_others(tenant: &Tenant) -> bool {
     tenant.metadata.deletion_timestamp.is_some() && !finalizer::is_on(tenant)
-}
-
-/// A cache may lag behind, and access is not refused on a guess: the API server itself is asked. A tenant of a namespace that is
-/// not watched is left as it is.
-async fn is_gone(context: &Context, stored: &TenantStatus) -> Result<bool, Error> {
-    let Some((namespace, name)) = stored
-        .config
-        .owner
-        .split_once('/')
-        .filter(|(namespace, _)| context.caches.knows_tenants(namespace))
-    else {
-        return Ok(false);
-    };
-    let api: Api<Tenant> = Api::namespaced(context.client.clone(), namespace);
-    let live = api
-        .get_metadata_opt(name)
-        .await
-        .map_err(Error::kubernetes(format!("read Tenant {namespace}/{name}")))?;
-    let live = live.filter(|live| live.metadata.deletion_timestamp.is_none());
-    Ok(live.and_then(|live| live.uid()).as_ref() != Some(&stored.config.uid))
 }
 
 #[cfg(test)]

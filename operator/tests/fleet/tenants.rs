@@ -93,6 +93,22 @@ async fn consent_is_withdrawn_while_no_operator_runs(run: &Run<'_>) -> Result<()
     run.fleet.operator.start();
     access("Suspended").await?;
     label("yes").await?;
+    access("ReadWrite").await?;
+
+    // Nor does it escape by a number that the schema takes and the operator's type does not.
+    let percent = async |percent: u64| {
+        let change = json!({ "status": { "usage": { "storage": "0", "keys": 0, "storagePercent": percent } } });
+        rest.merge(&TENANT.path(&apps.namespace, "guest/status"), &change).await
+    };
+    told(&apps, "guest", "Ready").await?;
+    run.fleet.operator.kill();
+    percent(1 << 40).await?;
+    label("no").await?;
+    run.fleet.operator.start();
+    told(&apps, "guest", "InvalidSpec").await?;
+    access("Suspended").await?;
+    label("yes").await?;
+    percent(0).await?;
     access("ReadWrite").await
 }
 

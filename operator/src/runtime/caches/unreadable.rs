@@ -1,7 +1,7 @@
 //! Stored objects that this operator cannot read, such as one with a value that only a newer version knows.
 //!
 //! In: a watch of KvClusters or Tenants. Out: the others are kept as ever; the unreadable one is left out, and its status says
-//! `InvalidSpec`. Absent: any deed on it or on what was made for it.
+//! `InvalidSpec`. Absent: any deed on it or on what was made for it. Consent needs no spec: `tenant::orphan` enforces it.
 
 use std::{borrow::Cow, collections::HashMap, fmt::Debug, sync::Arc, time::Duration};
 
@@ -155,7 +155,7 @@ impl Unreadable {
         let metadata = ObjectMeta::deserialize(part("/metadata"))?;
         let before = Vec::<Condition>::deserialize(part("/status/conditions")).unwrap_or_default();
         let message =
-            format!("{problem}; this operator cannot read the object and leaves it alone: change the field, or upgrade the operator");
+            format!("{problem}; this operator cannot read the object and does not obey it: change the field, or upgrade the operator");
         // The other conditions go: they are no longer kept true.
         let ready = Observation::new(ConditionType::READY, false, Reason::INVALID_SPEC, message);
         let conditions = transition(&before, vec![ready], metadata.generation, &Time(Timestamp::now()));

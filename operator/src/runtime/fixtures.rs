@@ -1,0 +1,41 @@
+//! A context for tests, whose API server is a function.
+
+use std::sync::Arc;
+
+use kube::{Client, client::Body};
+use serde_json::Value;
+
+use super::{
+    caches::{Caches, scope::Scope},
+    context::Context,
+    lease::guard::{LeaseGuard, Moment},
+    metrics::Metrics,
+    triggers,
+    watchdog::Watchdog,
+};
+
+/// `answer` gives the code and the body for a path. The caches stay empty.
+pub(crate) fn context(answer: impl Fn(&str) -> (u16, Value) + Send + 'static) -> Arc<Context> {
+    let server = tower::service_fn(move |request: hyper::Request<Body>| {
+        let (code, body) = answer(request.uri().path());
+        std::future::ready(
+            hyper::Response::builder()
+                .status(code)
+                .body(Body::from(body.to_string().into_bytes())),
+        )
+    });
+    let client = Client::new(server, "default");
+    let (triggers, _) = triggers::open(&[]);
+    let (caches, _) = Caches::open(&client, vec![Scope::All], &triggers);
+    let config = crate::cluster::fixtures::config();
+    let guard = LeaseGuard::new(config.lease_duration, Moment::now());
+    Arc::new(Context::new(
+        client,
+        config,
+        caches,
+        triggers,
+        Watchdog::default(),
+        Metrics::default(),
+        guard,
+    ))
+}

@@ -37,12 +37,17 @@ mod temporary;
 mod used;
 mod write_back;
 
+use std::time::Duration;
+
 use tokio::runtime::Handle;
 
 pub use error::{LifecycleError, with_sources};
 pub use signals::Signals;
 
 use crate::{config::Config, logging::Level};
+
+/// How long a start has to obey a signal. One that hangs in a system call is then cut off, and the next recovers as after a crash.
+const STUCK: Duration = Duration::from_secs(2);
 
 /// Where the member stands.
 enum State<'a> {
@@ -59,9 +64,11 @@ enum State<'a> {
 /// # Errors
 /// When the member cannot start, or cannot go on.
 pub async fn run(config: Config, level: Level, signals: Signals, tenants: Handle) -> Result<(), LifecycleError> {
+    signals.allow(Some(STUCK));
     let process = process::Process::start(config, tenants).await?;
     let mut state = State::Starting;
     loop {
+        signals.allow(matches!(state, State::Starting).then_some(STUCK));
         state = match state {
             State::Starting => tokio::select! {
                 opened = starting::open(&process) => match opened? {

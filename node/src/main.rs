@@ -2,6 +2,7 @@
 
 use std::{error::Error, process::ExitCode};
 
+use anyhow::Context as _;
 use kvfleet_identity::ClusterId;
 use kvfleet_node::{
     config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
@@ -20,6 +21,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    let signals = match Signals::catch().context("cannot listen for SIGTERM") {
+        Ok(signals) => signals,
+        Err(error) => return fail(error.as_ref()),
+    };
     let (mut arguments, matches) = Arguments::from_environment();
     match arguments.subcommand.take() {
         Some(Subcommand::Certs(certificates)) => return certs(&certificates),
@@ -33,7 +38,7 @@ fn main() -> ExitCode {
             print!("{printed}");
             ExitCode::SUCCESS
         }
-        Ok((config, _)) => run(config),
+        Ok((config, _)) => run(config, signals),
         Err(error) => {
             eprintln!("kvnode: {}", with_sources(&error));
             ExitCode::from(USAGE)
@@ -41,24 +46,21 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(config: Config) -> ExitCode {
+fn run(config: Config, signals: Signals) -> ExitCode {
     let level = logging::start(config.logging);
     panics::install();
     let runtimes = match Runtimes::start() {
         Ok(runtimes) => runtimes,
         Err(error) => return fail(&error),
     };
-    let lived = runtimes.block_on(async {
-        let signals = Signals::catch().map_err(anyhow::Error::from)?;
-        Ok::<(), anyhow::Error>(lifecycle::run(config, level, signals, runtimes.tenants()).await?)
-    });
+    let lived = runtimes.block_on(lifecycle::run(config, level, signals, runtimes.tenants()));
     runtimes.end();
     match lived {
         Ok(()) => {
             logging::flush();
             ExitCode::SUCCESS
         }
-        Err(error) => fail(error.as_ref()),
+        Err(error) => fail(&error),
     }
 }
 

@@ -11,6 +11,7 @@ mod alone;
 mod certs;
 mod cluster;
 mod dump_log;
+mod ending;
 mod http;
 mod joining;
 mod levels;

@@ -1,0 +1,52 @@
+//! SIGTERM at awkward moments: in a start that hangs, and for all members at once.
+
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
+
+use crate::{
+    cluster::Cluster,
+    member::{Member, certificates, eventually, free_ports},
+};
+
+/// Ends a member while it reads this file, which never ends. A process that does not catch the signal has no exit code.
+fn end_while_reading(file: &Path, start: impl FnOnce() -> Member) -> Option<i32> {
+    mkfifoat(CWD, file, Mode::RWXU).unwrap();
+    let member = start();
+    let _writer = eventually("a reader", || open(file, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).ok());
+    member.end().0.code()
+}
+
+#[test]
+fn sigterm_is_caught_before_the_configuration_is_read() {
+    let home = tempfile::tempdir().unwrap();
+    let start = || Member::kvnode(home.path(), "a", &["--config=a.yaml"]);
+    assert_eq!(end_while_reading(&home.path().join("a.yaml"), start), Some(143));
+}
+
+#[test]
+fn a_start_that_hangs_in_a_file_is_ended() {
+    let home = tempfile::tempdir().unwrap();
+    let cluster = certificates(&home.path().join("certs"));
+    let keys = home.path().join("certs/jwks.json");
+    std::fs::remove_file(&keys).unwrap();
+    let start = || Member::of_cluster(home.path(), &cluster, ["a", "a"], free_ports(5), &[]);
+    assert_eq!(end_while_reading(&keys, start), Some(143));
+}
+
+#[test]
+fn members_that_all_end_at_once_do_not_wait_for_each_other() {
+    // Longer than a start may take to end: a drain is not cut short.
+    let mut cluster = Cluster::with(&[("KVNODE_DRAIN_DELAY", "3s")]);
+    let begun = Instant::now();
+    for member in cluster.members.iter().flatten() {
+        member.signal("TERM");
+    }
+    for member in cluster.members.iter_mut().flatten() {
+        assert_eq!(member.wait().code(), Some(0));
+    }
+    assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
+}

@@ -1,0 +1,7 @@
+proves: SIGTERM ends a start that hangs in a system call
+file: node/src/lifecycle.rs
+find: |2-
+  matches!(state, State::Starting)
+replace: |2-
+  false
+check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "ending::a_start_that_hangs"]

@@ -3,12 +3,16 @@
 //! In: a request whose token is genuine and names another shard. Out: that shard's answer; both bodies are streamed. Absent: a table of
 //! routes, and every decision about the tenant: the member that answers checks the token again, and admits and counts the request.
 
+mod accounts;
 mod addresses;
 mod answer;
 mod connection;
 mod link;
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 pub use addresses::{Addresses, beside};
 use axum::{
@@ -21,8 +25,8 @@ use hyper::body::Body as _;
 use kvfleet_api::{Code, error::Outcome, token::Claims};
 use tokio::sync::watch;
 
-use self::{answer::Answer, connection::greeting, link::Links};
-use crate::{problem::Failure, shares::Shares, state::TenantId, tls::TlsDirectory};
+use self::{accounts::Accounts, answer::Answer, connection::greeting, link::Links};
+use crate::{metrics::Figure, problem::Failure, shares::Shares, tls::TlsDirectory};
 
 /// Members that one request is offered to.
 const ATTEMPTS: usize = 3;
@@ -47,6 +51,9 @@ pub struct Relay {
     links: Option<Links>,
     /// One for each request under way. Each has a connection with buffers of a fixed size, so this bounds memory too.
     places: Arc<Shares>,
+    accounts: Accounts,
+    /// Requests that found no place.
+    refused: AtomicU64,
     closed: watch::Sender<bool>,
 }
 
@@ -58,6 +65,8 @@ impl Relay {
             shard,
             links: others.map(|(addresses, tls)| Links::new(addresses, tls, idle)),
             places: Shares::new((connections - idle) as u64),
+            accounts: Accounts::new(),
+            refused: AtomicU64::new(0),
             closed: watch::Sender::new(false),
         })
     }
@@ -65,6 +74,15 @@ impl Relay {
     /// This member's own shard.
     pub fn shard(&self) -> u32 {
         self.shard
+    }
+
+    /// For the metrics port.
+    pub fn figures(&self) -> [Figure; 2] {
+        let refused = self.refused.load(Ordering::Relaxed);
+        [
+            Figure::gauge("relay_requests", "Requests under way to other shards", self.places.held()),
+            Figure::counter("relay_refused", "Requests for other shards that found no place", refused),
+        ]
     }
 
     /// This member goes: the feeds that it forwards end, and other shards turn to another member.
@@ -103,8 +121,8 @@ impl Relay {
             );
             return Err(Failure::new(Code::TokenInvalid, detail));
         };
-        // Each shard counts its tenants from 1: the shard goes into the high bits.
-        let Some(place) = self.places.try_take(TenantId(shard.reverse_bits() ^ claims.tid), 1) else {
+        let Some(place) = self.places.try_take(self.accounts.of(claims), 1) else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
             let detail = "this member forwards too many requests of the tenant to its shard: make fewer at a time, then try again";
             return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));
         };

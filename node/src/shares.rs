@@ -100,7 +100,6 @@ impl Shares {
         Ok(share)
     }
 
-    #[cfg(test)]
     pub(crate) fn held(&self) -> u64 {
         self.state().held
     }

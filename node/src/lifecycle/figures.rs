@@ -1,15 +1,26 @@
 //! Lets the metrics port see a member, once there is one.
 
+use std::sync::Arc;
+
 use super::{disk_watch::DiskSpace, used::Used};
 use crate::{
     admin::Member,
     metrics::{Figure, MemberFigures, parts},
     peer::Transport,
+    relay::Relay,
     storage::FlushWatch,
 };
 
 /// From now on scrapes show these.
-pub(super) fn show(figures: &MemberFigures, member: &Member, transport: Transport, disk: DiskSpace, used: Used, flushes: FlushWatch) {
+pub(super) fn show(
+    figures: &MemberFigures,
+    member: &Member,
+    transport: Transport,
+    disk: DiskSpace,
+    used: Used,
+    flushes: FlushWatch,
+    relay: Arc<Relay>,
+) {
     // Not the member as a whole: through its registry the figures would hold themselves.
     let (health, group, views, log) = (
         member.health.clone(),
@@ -26,6 +37,7 @@ pub(super) fn show(figures: &MemberFigures, member: &Member, transport: Transpor
         figures.extend(parts::log(&log.metrics()));
         figures.extend(parts::storage(flushes.figures()));
         figures.extend(parts::peers(transport.traffic(), transport.refused_hellos()));
+        figures.extend(relay.figures());
         figures
     });
 }

@@ -128,9 +128,17 @@ async fn open_locked(
     };
     let disk = DiskSpace::new(data_dir.path(), config.disk_reserve, feeds.clone(), transport.clone());
     let used = Used::watch(data_dir.path().to_owned()).map_err(LifecycleError::no_thread("the disk"))?;
-    figures::show(&process.figures, &member, transport.clone(), disk.clone(), used, flushes.clone());
     let admin_port = admin_port::open(&ports.admin, tls.clone(), admin::router(member.clone()))?;
     let (data_port, relay) = data_port::open(process, identity.cluster, &token_keys, tls, group.clone(), views, feeds.clone())?;
+    figures::show(
+        &process.figures,
+        &member,
+        transport.clone(),
+        disk.clone(),
+        used,
+        flushes.clone(),
+        Arc::clone(&relay),
+    );
     let disk_watch = DiskWatch::start(disk, group.clone(), data_port.cutter()).map_err(LifecycleError::no_thread("the disk"))?;
     let flush_watch = flushes.start().map_err(LifecycleError::no_thread("the storage engine"))?;
 

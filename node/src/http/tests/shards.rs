@@ -166,6 +166,39 @@ async fn feeds_flow_take_only_their_tenants_share_and_end_with_the_member() {
 }
 
 #[tokio::test]
+async fn earlier_tokens_share_their_places_and_take_none_of_the_newest() {
+    // A deletion is never answered, so it keeps its place.
+    let shards = Shards::with(|port, request| match request.method().as_str() {
+        "DELETE" => std::future::pending().boxed(),
+        _ => port.answer(request).boxed(),
+    })
+    .await;
+    let earlier = |tenants, generations, seconds| {
+        shards.near.claiming(|claims| {
+            (claims.shard, claims.iat) = (1, claims.iat + 3_600 - seconds);
+            (claims.tid, claims.r#gen) = (claims.tid - tenants, claims.r#gen - generations);
+        })
+    };
+    let revoked = earlier(0, 1, 0);
+    assert_eq!(revoked.get("a").await.refused(), (401, Code::TokenInvalid));
+    let mut held = Box::pin(futures::future::join_all((0..4).map(|_| revoked.ask("DELETE keys/a"))));
+    assert!((&mut held).now_or_never().is_none());
+    let others = async {
+        assert_eq!(shards.through.put("a", "1").await.status, 201);
+        for token in [earlier(0, 1, 0), earlier(0, 0, 7_200), earlier(1, 0, 0)] {
+            assert_eq!(token.get("a").await.refused(), (503, Code::Overloaded));
+            assert_eq!(shards.through.get("a").await.body, "1");
+        }
+    };
+    tokio::select! {
+        _ = &mut held => panic!("the deletions were answered"),
+        () = Box::pin(others) => {}
+    }
+    let [under_way, refused] = shards.near.port.relay.figures().map(|figure| format!("{figure:?}"));
+    assert!(under_way.contains("(4)") && refused.contains("(3)"), "{under_way} {refused}");
+}
+
+#[tokio::test]
 async fn a_request_takes_one_hop_at_most() {
     let Shards {
         near,

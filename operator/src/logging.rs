@@ -13,9 +13,10 @@ pub fn start(level: LogLevel, format: LogFormat) {
         LogLevel::Warn => "warn",
         LogLevel::Error => "error",
     };
-    // The libraries' own debug output drowns ours.
+    // The libraries' own debug output drowns ours. kube's builder logs each request that fails, which its caller tells once, with the cause.
     let filter = EnvFilter::new(format!(
-        "{level},kube_client=info,kube_runtime=info,hyper=info,hyper_util=info,rustls=info,tower=info,reqwest=info,h2=info"
+        "{level},kube_client=info,kube_client::client::builder=off,kube_runtime=info,\
+         hyper=info,hyper_util=info,rustls=info,tower=info,reqwest=info,h2=info"
     ));
     let registry = tracing_subscriber::registry().with(filter);
     match format {

@@ -17,8 +17,6 @@ pub mod caches;
 pub mod context;
 pub mod controller;
 pub mod events;
-#[cfg(test)]
-pub(crate) mod fixtures;
 pub mod key;
 pub mod lease;
 pub mod line;
@@ -32,6 +30,8 @@ pub mod role_binding;
 pub mod secret_changes;
 pub mod secret_watch;
 pub mod terminating;
+#[cfg(test)]
+pub(crate) mod tests;
 pub mod triggers;
 pub mod watch;
 pub mod watchdog;

@@ -72,7 +72,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{runtime::fixtures::context, tenant::fixtures::placed};
+    use crate::{runtime::tests::context, tenant::fixtures::placed};
 
     #[tokio::test]
     async fn a_tenant_that_cannot_be_read_is_suspended_when_consent_is_withdrawn() {

@@ -10,7 +10,7 @@ use kube::{
 use serde_json::json;
 
 use super::*;
-use crate::runtime::fixtures;
+use crate::runtime::tests::context;
 
 /// Tries to make something at each look.
 struct Maker(Arc<Context>);
@@ -33,7 +33,7 @@ impl Reconciler for Maker {
 fn refusing() -> (Arc<Context>, impl Fn() -> usize) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counted = requests.clone();
-    let context = fixtures::context(move |_| {
+    let context = context(move |_| {
         counted.fetch_add(1, Ordering::Relaxed);
         (
             403,

@@ -106,7 +106,7 @@ async fn ensure_secrets(
     }
     let volumes = secrets::volumes(validated, observed);
     let is_spoilt = context.admins.trouble(&observed.key()).is_some();
-    let is_known = |(at, known): &(Instant, Vec<String>)| context.secrets.is_current(&observed.key(), *at, SECRETS) && *known == volumes;
+    let is_known = |(at, known): &(Instant, _)| context.secrets.is_current(&observed.key(), *at, SECRETS) && *known == volumes;
     if observed.admin.is_some() && !is_spoilt && notes.trust.is_calm(observed) && notes.secrets.as_ref().is_some_and(is_known) {
         return Ok(());
     }

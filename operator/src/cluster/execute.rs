@@ -4,6 +4,7 @@
 //! status names the members, then the claims say so, then one member is told. Absent: the decision.
 
 pub mod claims;
+pub mod fence;
 pub mod membership;
 pub mod pods;
 mod rebuild;
@@ -12,7 +13,7 @@ pub mod restart;
 pub mod set;
 pub mod settings;
 pub mod trust;
-mod volumes;
+pub mod volumes;
 
 use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::admin::{Fenced, Initialize, MemberAddress};

@@ -10,7 +10,7 @@ use std::{
 use kvfleet_crds::{KvCluster, KvClusterStatus};
 
 use super::{
-    apply::options::Checked,
+    apply::{options::Checked, secrets::FromVolumes},
     execute::{refusals::Refusals, settings::Known, trust},
     observe::{Observed, claims_to_come::ClaimsRead, nodes::Remembered, obstacles::Watched, seen_set::SeenSet},
     outcome::{GRACE, Outcome},
@@ -29,7 +29,7 @@ pub struct Notes {
     /// When figures of use were written last.
     pub usage_written: Option<Instant>,
     /// When the Secrets were found good, and the volumes that they belonged to.
-    pub secrets: Option<(Instant, Vec<String>)>,
+    pub secrets: Option<(Instant, FromVolumes)>,
     /// The claims of pods to come, as they were read last.
     pub claims: Option<ClaimsRead>,
     /// When each pod's process was last heard, and the pod's uid: no more entries than a cluster has places.

@@ -157,7 +157,7 @@ fn pending(evidence: &Evidence) -> Step {
     }
     if !in_group.is_empty() {
         return Step::FormationLost(format!(
-            "{} hold data of the group but {} are blank, which leaves no majority: {}",
+            "the data of the group is on {} but not on {}, which leaves no majority: {}",
             pods(&in_group),
             pods(&blank),
             evidence.remedy()
@@ -165,7 +165,7 @@ fn pending(evidence: &Evidence) -> Step {
     }
     if !evidence.formed_claims.is_empty() {
         return Step::FormationLost(format!(
-            "the volume claims say that the group was formed, but {} are blank: {}",
+            "the volume claims say that the group was formed, but there is no data on {}: {}",
             pods(&blank),
             evidence.remedy()
         ));

@@ -58,6 +58,12 @@ pub struct World {
     pub settings: settings::Known,
     /// The uids of pods that stay as they are, and do not answer.
     pub down: BTreeSet<Option<String>>,
+    /// The ordinals whose node is cordoned.
+    cordoned: BTreeSet<u32>,
+    /// Before this, leadership is not moved off a cordoned node again.
+    next_handover: Timestamp,
+    /// The ordinals whose claim is local to a node that is gone.
+    stranded: BTreeSet<u32>,
     /// Where a pod of this image gets stuck, if it does.
     pub fate: fn(&str) -> Option<PodState>,
     serial: u64,
@@ -136,6 +142,9 @@ impl World {
             versions: (1, 1),
             settings: None,
             down: BTreeSet::new(),
+            cordoned: BTreeSet::new(),
+            next_handover: now,
+            stranded: BTreeSet::new(),
             fate: |_| None,
             serial: 0,
         }

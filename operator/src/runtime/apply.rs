@@ -68,6 +68,15 @@ pub async fn difference<K: Object>(context: &Context, desired: &K) -> Result<Opt
     Ok(change.map(|Change { key: (kind, _, name), .. }| format!("{kind} {name}")))
 }
 
+/// Whether `desired` is what was applied to `live` last, so that whatever differs is an edit by another.
+pub fn was_applied<K: Object>(live: &K, desired: &K) -> bool {
+    serde_json::to_value(desired).is_ok_and(|desired| live.annotations().get(ANNOTATION_APPLIED) == Some(&hash_of(&desired)))
+}
+
+fn hash_of(desired: &Value) -> String {
+    crate::hash::short(desired.to_string().as_bytes())
+}
+
 /// What would be written.
 struct Change {
     key: Name,
@@ -81,7 +90,7 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
     let name = desired.name_any();
     let namespace = desired.namespace().unwrap_or_default();
     let what = format!("apply {kind} {namespace}/{name}");
-    let hash = crate::hash::short(to_value(desired, &what)?.to_string().as_bytes());
+    let hash = hash_of(&to_value(desired, &what)?);
     let key = (kind.clone(), namespace.clone(), name.clone());
     let known = context.caches.version(&kind, &(namespace.clone(), name.clone()));
     if known.is_some() && context.applied.holds(&key, &hash, known.as_deref()) {

@@ -188,6 +188,14 @@ impl Caches {
             .map_or_else(Vec::new, |stores| stores.pods.of_cluster(cluster))
     }
 
+    /// Pods of any cluster, also of one that is gone. It looks at all of them.
+    pub fn pods_where(&self, holds: fn(&Pod) -> bool) -> Vec<Arc<Pod>> {
+        self.scopes
+            .iter()
+            .flat_map(|stores| stores.pods.store.state_filter(holds))
+            .collect()
+    }
+
     /// The metadata of a cluster's ConfigMaps.
     pub fn config_maps(&self, cluster: &Key) -> Vec<Arc<PartialObjectMeta<ConfigMap>>> {
         self.stores(&cluster.0)

@@ -139,7 +139,7 @@ impl Workflow {
     }
 }
 
-async fn lose_quorum_and_rebuild(run: &Run<'_>) -> Result<()> {
+pub async fn lose_quorum_and_rebuild(run: &Run<'_>) -> Result<()> {
     run.site.send_modify(|site| {
         for process in site.processes.values().filter(|process| process.name != "prod-s0-2") {
             site.volumes.insert(process.volume.clone(), fastrand::u64(1..));

@@ -11,6 +11,7 @@ mod expected;
 mod fixed_point;
 mod fleet;
 mod hand_edits;
+mod leftovers;
 mod life;
 mod objects;
 mod perturbed;

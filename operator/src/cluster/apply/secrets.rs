@@ -22,7 +22,10 @@ use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 
 use crate::{
     cluster::{
-        execute::trust::{Known, follow, loaded},
+        execute::{
+            fence,
+            trust::{Known, follow, loaded},
+        },
         objects::inherited,
         observe::{Claim, Observed, claims},
         plan::trust::{self, Act, Evidence, Leaf},
@@ -80,19 +83,39 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
     // the KvCluster.
     let authority = keeper.bound(&validated.names.authority_secret(), &["tls.crt", "tls.key"]).await;
     let signing_key = keeper.bound(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"]).await;
+    // Before an authority that is spoilt can stop the rest.
+    Box::pin(keeper.fences()).await?;
     let authority = keeper.authority(authority?).await?;
     Box::pin(keeper.certificates(authority, known)).await?;
     // Last: a key that is lost ends no certificate.
     keeper.signing_key(signing_key?).await
 }
 
-/// The claims that what lives as long as the data is owned by, for a comparison.
-pub fn volumes(validated: &Validated, observed: &Observed) -> Vec<String> {
-    let owners = with_the_data(validated, &observed.all_claims());
-    owners.into_iter().map(|owner| owner.uid).collect()
+/// What the Secrets take from the claims, for a comparison: their owners, and the fences.
+pub type FromVolumes = (Vec<String>, fence::Files);
+
+pub fn volumes(validated: &Validated, observed: &Observed) -> FromVolumes {
+    let claims = observed.all_claims();
+    let owners = with_the_data(validated, &claims).into_iter().map(|owner| owner.uid);
+    (owners.collect(), fence::files(validated, &claims))
 }
 
 impl Keeper<'_> {
+    /// Puts back a fence that was removed from the members' Secret, or spoilt.
+    async fn fences(&self) -> Result<(), Error> {
+        let claims = self.observed.all_claims();
+        let recorded = fence::files(self.validated, &claims);
+        if recorded.is_empty() {
+            return Ok(());
+        }
+        let stored = read(self.context, self.validated, &self.validated.names.peer_tls_secret()).await?;
+        if stored.is_some_and(|stored| recorded.iter().any(|(key, file)| stored.data.get(key) != Some(file))) {
+            let files = fence::uncached_files(self.context, self.validated, &claims).await?;
+            fence::publish(self.context, self.validated, &files).await?;
+        }
+        Ok(())
+    }
+
     /// A Secret as it is stored, good or not, once its owners are written down.
     async fn bound(&self, name: &str, keys: &[&str]) -> Result<Option<Stored>, Error> {
         let Some(stored) = read(self.context, self.validated, name).await? else {
@@ -257,7 +280,12 @@ impl Keeper<'_> {
     async fn write_leaf(&self, name: String, leaf: &Leaf) -> Result<(), Error> {
         let Pair { certificate, key } = leaf.pair.clone();
         let content = [("ca.crt", leaf.bundle.clone()), ("tls.crt", certificate), ("tls.key", key)];
-        self.write(name, content, vec![self.validated.owner.clone()]).await?;
+        let mut data = bytes(content);
+        if name == self.validated.names.peer_tls_secret() {
+            // In the same write: a pod mounts the Secret as soon as it exists.
+            data.extend(fence::uncached_files(self.context, self.validated, &self.observed.all_claims()).await?);
+        }
+        self.write_data(name, data, vec![self.validated.owner.clone()]).await?;
         self.context.admins.forget(&self.observed.key());
         Ok(())
     }
@@ -288,8 +316,7 @@ impl Keeper<'_> {
     }
 
     async fn write<const N: usize>(&self, name: String, content: [(&str, String); N], owners: Vec<OwnerReference>) -> Result<(), Error> {
-        let data = content.map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
-        self.write_data(name, BTreeMap::from(data), owners).await
+        self.write_data(name, bytes(content), owners).await
     }
 
     async fn write_data(&self, name: String, data: BTreeMap<String, ByteString>, owners: Vec<OwnerReference>) -> Result<(), Error> {
@@ -309,6 +336,10 @@ impl Keeper<'_> {
         inherited::stamp(&mut secret.metadata, &self.validated.spec.inherited_metadata);
         apply(self.context, secret).await
     }
+}
+
+fn bytes<const N: usize>(content: [(&str, String); N]) -> BTreeMap<String, ByteString> {
+    content.map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes()))).into()
 }
 
 fn lost(name: &str, problem: String) -> Error {

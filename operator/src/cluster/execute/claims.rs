@@ -23,11 +23,12 @@ use crate::{
 };
 
 /// Says on each claim of this cluster that the shard has been formed, and who owns it: no object, unless the data is to go with the
-/// KvCluster.
+/// KvCluster. The fence of a rebuild comes first: it is written under the version that was seen.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
 pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
+    Box::pin(super::fence::pass_on(context, validated, claims)).await?;
     let goes = validated.when_deleted == WhenDeleted::Delete;
     let owner = Some(&validated.owner).filter(|_| goes);
     for claim in claims.iter().filter(|claim| is_own(&validated.names, &validated.cluster_id, claim)) {

@@ -1,14 +1,9 @@
 //! One step of a rebuild, carried out. Each may be repeated, and status moves on only after it is done. Absent: the decision.
 
-use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::{
-    Api,
-    api::{DeleteParams, Patch, PatchParams},
-    runtime::events::EventType,
-};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, api::DeleteParams, runtime::events::EventType};
 use kvfleet_api::admin::{MemberState, Rebuild};
 use kvfleet_crds::cluster::{RebuildPhase, RebuildSource};
-use serde_json::json;
 
 use crate::{
     cluster::{
@@ -100,14 +95,7 @@ async fn fence(context: &Context, validated: &Validated, order: &Rebuild, pods: 
     let namespace = &validated.namespace;
     // Data in memory goes with its pod, and a group that is formed again begins below any fence.
     if !validated.spec.storage.is_in_memory() {
-        let (secrets, name) = (
-            Api::<Secret>::namespaced(context.client.clone(), namespace),
-            validated.names.peer_tls_secret(),
-        );
-        // Not server-side apply: the key must outlast the next renewal of the certificates.
-        let patch = Patch::Merge(json!({ "stringData": { Rebuild::fence_file(validated.shard): json!(order).to_string() } }));
-        let written = secrets.patch(&name, &PatchParams::default(), &patch).await;
-        written.map_err(Error::kubernetes(format!("write the fence to Secret {namespace}/{name}")))?;
+        Box::pin(super::fence::put(context, validated, order)).await?;
     }
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     for pod in pods {

@@ -36,8 +36,9 @@ use crate::{
 const AFTER_REFUSAL: Duration = Duration::from_secs(20);
 /// When one that failed otherwise is. In between the rest of the plan has its turn.
 const AFTER_FAILURE: Duration = Duration::from_secs(2);
-/// A member of an earlier version chooses its successor itself, who may be on a cordoned node too.
-const BETWEEN_HANDOVERS: Duration = Duration::from_secs(30);
+/// A member of an earlier version chooses its successor itself, who may be on a cordoned node too. So may the one that a rollout hands
+/// over to: without this pause the two would pass leadership back and forth.
+pub const BETWEEN_HANDOVERS: Duration = Duration::from_secs(30);
 
 /// Does what is due.
 ///

@@ -17,8 +17,12 @@ use super::{
 };
 use crate::{cluster::shard::shard, runtime::admin_clients::is_ready};
 
+/// On a pod: it was made from a template that was edited by hand, so it is of no spec, whatever its hash says.
+pub const ANNOTATION_EDITED: &str = "kvfleet.dev/edited-template";
+
 pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    let is_edited = pod.annotations().contains_key(ANNOTATION_EDITED);
     SeenPod {
         uid: pod.uid(),
         version: pod.resource_version(),
@@ -36,7 +40,7 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
             .flat_map(|spec| &spec.containers)
             .find_map(|container| container.image.clone()),
         labelled_primary: pod.labels().get(LABEL_ROLE).is_some_and(|role| role == ROLE_PRIMARY),
-        spec_hash: pod.annotations().get(ANNOTATION_SPEC_HASH).cloned(),
+        spec_hash: pod.annotations().get(ANNOTATION_SPEC_HASH).filter(|_| !is_edited).cloned(),
         config_maps: volumes
             .filter_map(|volume| Some(volume.config_map.as_ref()?.name.clone()))
             .collect(),

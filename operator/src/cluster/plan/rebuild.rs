@@ -159,7 +159,7 @@ fn carry_on(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) ->
     }
 }
 
-/// Members of a replaced group that run all the same, because the fence was deleted with its Secret.
+/// Members of a replaced group that run all the same, because they started while the fence was removed by hand.
 fn returned(observed: &Observed) -> Option<Act> {
     let leader = primary(observed)?.0.report.as_ref()?;
     let term = first_term(leader.term);

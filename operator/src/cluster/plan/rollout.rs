@@ -8,7 +8,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
 
 use super::group::Group;
-use crate::cluster::observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated};
+use crate::cluster::observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated, volumes::Volumes};
 use crate::cluster::shard::shard;
 use crate::cluster::window::Window;
 
@@ -181,7 +181,20 @@ fn follow(observed: &Observed, restarting: Restarting, hash: &str) -> Option<Res
 fn failure(observed: &Observed, rollout: &Rollout, hash: &str, obstacles: &[Obstacle]) -> Option<(Option<String>, String)> {
     let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
     let group = Group::of(observed);
-    observed.members.iter().find_map(|member| {
+    // A pod whose volume is lost comes up on no template.
+    let Volumes {
+        wanted,
+        surplus,
+        surroundings,
+        ..
+    } = Volumes::of(observed);
+    let lost = wanted
+        .into_iter()
+        .chain(surplus)
+        .filter(|volume| volume.loss.is_some() && !volume.in_use);
+    let excused: Vec<String> = lost.map(|volume| volume.pod).chain(surroundings.unclaimed).collect();
+    let mut judged = observed.members.iter().filter(|member| !excused.contains(&member.pod));
+    judged.find_map(|member| {
         let restart = rollout
             .restarting
             .as_ref()

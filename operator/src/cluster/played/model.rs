@@ -1,8 +1,10 @@
 //! The whole plan under random faults, edits and crashes of the operator. A seed decides all of it.
 //!
 //! What must hold: no step costs a live voter while another is missing; a group on volumes is formed once; when the faults stop, the plan
-//! ends, with everything as the spec says; and it ends in the same state after a crash at any write.
+//! ends, with everything as the spec says; and it ends in the same state after a crash at any write. Through rotations of the authority
+//! all pods and the operator trust each other, and each rotation ends.
 
+mod certificates;
 mod rollouts;
 
 use fastrand::Rng;
@@ -12,6 +14,7 @@ use kvfleet_crds::{
 };
 use serde_json::{from_value, json};
 
+use self::certificates::Certificates;
 use super::*;
 use crate::cluster::{
     fixtures::{cluster, config},
@@ -153,6 +156,14 @@ impl World {
             .and_modify(|claim| claim.metadata.deletion_timestamp = Some(Time(self.now)));
     }
 
+    /// With its pod and its local volume.
+    fn lose_node(&mut self, ordinal: u32) {
+        if self.pods.remove(&ordinal).is_some() {
+            self.wipe(ordinal);
+            self.stranded.insert(ordinal);
+        }
+    }
+
     /// Data is lost only where the rest can make up for it: the loss of a majority is for a person to mend.
     fn can_spare_data(&self) -> bool {
         let is_intact = |seat: &Seat| {
@@ -168,7 +179,7 @@ impl World {
     fn disturb(&mut self, dice: &mut Rng) {
         let (ordinal, now) = (dice.u32(..self.pods.len().max(1) as u32), Time(self.now));
         let pod = self.pod_name(ordinal);
-        match dice.u32(..20) {
+        match dice.u32(..24) {
             0 | 1 => self.down.extend(self.pods.get(&ordinal).map(|pod| pod.uid.clone())),
             2..=4 => self.down.clear(),
             5 => self.delete(&pod),
@@ -184,6 +195,8 @@ impl World {
             16 => self.edit(grow),
             17 => self.edit(|spec| spec.maintenance.hibernated = !spec.maintenance.hibernated && dice.bool()),
             18 => self.edit(|spec| spec.maintenance.fenced_members = Vec::from_iter((spec.replicas > 1 && dice.bool()).then_some(pod))),
+            19 | 20 if self.can_spare_data() => self.lose_node(ordinal),
+            21 | 22 => self.cordoned = self.pods.keys().copied().filter(|_| dice.bool()).collect(),
             _ => self.now += Duration::from_secs(dice.u64(..700)),
         }
     }
@@ -197,9 +210,15 @@ fn walk(seed: u64) {
     let mut dice = Rng::with_seed(seed);
     let mut world = World::applied(&format!("{{replicas: {}, storage: {{size: 1Gi}}}}", [1, 3, 3, 5][dice.usize(..4)]));
     let mut most_pods = None;
+    // Real signatures cost more than all the rest.
+    let mut certificates = seed.is_multiple_of(5).then(Certificates::new);
     for _ in 0..80 {
         if dice.u32(..4) == 0 {
             world.disturb(&mut dice);
+        }
+        if let Some(certificates) = &mut certificates {
+            certificates.disturb(&mut dice);
+            certificates.look(&world, &mut dice);
         }
         world.look(dice.usize(..12));
         most_pods = most_pods.max(world.status.shards.first().and_then(|shard| shard.pods));
@@ -212,6 +231,16 @@ fn walk(seed: u64) {
         spec.replicas = spec.replicas.max(3);
     });
     world.settle();
+    world.now = world.now.max(world.next_handover);
+    world.run(3);
+    if let Some(certificates) = &mut certificates {
+        assert!((0..100).any(|_| certificates.look(&world, &mut dice)), "the rotation does not end");
+    }
+    let is_cordoned = |seat: &Seat| world.cordoned.contains(&seat.ordinal);
+    assert!(
+        !is_cordoned(&world.leader.unwrap()) || world.voters().all(is_cordoned),
+        "the primary stays on a cordoned node"
+    );
     // A set that was scaled up and down by hand between two looks has made claims that the operator knows nothing of. They stay.
     most_pods = most_pods.max(world.status.shards[0].pods).max(world.status.shards[0].most_pods);
     world.claims.retain(|ordinal, _| Some(*ordinal) < most_pods);
@@ -241,13 +270,15 @@ fn the_budget_holds_and_the_plan_ends_whatever_happens() {
 #[test]
 fn a_crash_at_any_write_leads_to_the_same_end() {
     type Workflow = fn(&mut World);
-    let workflows: [(&str, Workflow); 13] = [
+    let workflows: [(&str, Workflow); 15] = [
         ("Ready", |world| *world = World::applied("{storage: {size: 1Gi}}")),
         ("Ready", |world| world.edit(|spec| spec.replicas = 5)),
         ("Ready", |world| world.edit(|spec| spec.replicas = 1)),
         ("Ready", |world| world.edit(|spec| spec.maintenance.hold_level = true)),
         ("Ready", |world| world.edit(grow)),
         ("Ready", |world| world.delete_claim(1)),
+        ("Ready", |world| world.lose_node(0)),
+        ("Ready", |world| world.cordoned.extend([0, 1])),
         ("Ready", |world| world.tag("2")),
         ("RolloutStuck", |world| world.tag("blocked")),
         ("MemberFenced", |world| {

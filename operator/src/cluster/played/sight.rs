@@ -32,7 +32,7 @@ impl World {
             others: Vec::new(),
             status: self.status.clone(),
             claims,
-            surroundings: Surroundings::default(),
+            surroundings: self.surroundings(),
             members: (0..places).map(member).collect(),
             size,
             has_set: seen.is_some(),
@@ -46,6 +46,25 @@ impl World {
             set::take_in_those_named(&mut observed, &self.names);
         }
         observed
+    }
+
+    fn surroundings(&self) -> Surroundings {
+        let mut found = Surroundings {
+            handed_over_lately: self.now < self.next_handover,
+            ..Surroundings::default()
+        };
+        for (ordinal, pod) in &self.pods {
+            let name = self.pod_name(*ordinal);
+            if self.cordoned.contains(ordinal) && pod.node.is_some() {
+                found.cordoned.push(name);
+            } else if self.stranded.contains(ordinal) && !pod.deleting {
+                match self.claims.contains_key(ordinal) {
+                    true => drop(found.stranded.insert(name, "node".to_owned())),
+                    false => found.unclaimed.push(name),
+                }
+            }
+        }
+        found
     }
 
     pub(super) fn report(&self, ordinal: u32) -> Option<MemberReport> {

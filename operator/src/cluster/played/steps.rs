@@ -10,7 +10,7 @@ use kvfleet_units::quantity;
 
 use super::{Decision, Seat, World};
 use crate::cluster::{
-    execute::intention,
+    execute::{intention, volumes::BETWEEN_HANDOVERS},
     observe::set::ordinal,
     plan::{Step, membership, rebuild, restart, volumes},
 };
@@ -85,7 +85,10 @@ impl World {
                 }
             }
             Act::Evict(pod) | Act::DeletePod(pod) => self.delete(pod),
-            Act::HandOver { .. } => self.elect(self.leader),
+            Act::HandOver { to, .. } => {
+                self.leader = self.group.iter().find(|seat| to.contains(&seat.id)).copied();
+                self.next_handover = self.now + BETWEEN_HANDOVERS;
+            }
         }
     }
 

@@ -57,6 +57,11 @@ impl World {
                 pod.state = pod.image.as_deref().and_then(self.fate).unwrap_or(PodState::Running);
                 pod.never_ran = pod.state != PodState::Running;
             }
+            // A pod without a node keeps no deleted claim from going.
+            Some(_) if self.stranded.contains(&ordinal) => {
+                self.claims
+                    .retain(|of, claim| *of != ordinal || claim.metadata.deletion_timestamp.is_none());
+            }
             Some(_) => {}
             None => {
                 if self
@@ -66,6 +71,7 @@ impl World {
                 {
                     self.claims.remove(&ordinal);
                     self.disks.remove(&ordinal);
+                    self.stranded.remove(&ordinal);
                 }
                 self.create_pod(ordinal);
             }
@@ -85,16 +91,20 @@ impl World {
             None => drop(self.wipe(ordinal)),
         }
         self.serial += 1;
+        let (node, state) = match self.stranded.contains(&ordinal) {
+            true => (None, PodState::Blocked("no node has its volume".to_owned())),
+            false => (Some("node".to_owned()), PodState::Starting),
+        };
         let pod = SeenPod {
             uid: Some(self.serial.to_string()),
             version: None,
             created: Some(self.now),
             deleting: false,
-            state: PodState::Starting,
+            state,
             never_ready: true,
             never_ran: true,
             address: None,
-            node: Some("node".to_owned()),
+            node,
             ready: false,
             image: set.image,
             labelled_primary: false,

@@ -283,7 +283,10 @@ impl Findings {
         }
         let blocked = told(&self.obstacles);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
-            let missing = format!("{} are missing or not ready", self.missing.join(", "));
+            let missing = match self.missing.as_slice() {
+                [pod] => format!("{pod} is missing or not ready"),
+                pods => format!("{} are missing or not ready", pods.join(", ")),
+            };
             let message = if blocked.is_empty() {
                 missing
             } else {

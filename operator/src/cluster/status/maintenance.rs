@@ -73,7 +73,7 @@ impl Maintenance {
             Some(phase @ (Phase::Stopping | Phase::Asleep)) => {
                 let loss = (!self.missing_claims.is_empty()).then(|| {
                     format!(
-                        "the members are stopped, and the volume claims {} are deleted or lost: restore them, or set \
+                        "the members are stopped, and volume claims are deleted or lost ({}): restore them, or set \
                          maintenance.hibernated to false, which replaces them if a majority has its data",
                         self.missing_claims.join(", ")
                     )

@@ -41,6 +41,20 @@ fn a_pod_that_is_lost_meanwhile_returns_on_the_last_good_template() {
 }
 
 #[test]
+fn a_lost_node_is_no_fault_of_the_template() {
+    // The operator is late for each step of the replacement in turn.
+    for looks in 0..3 {
+        let mut world = World::running(3);
+        world.tag("2");
+        world.lose_node(2);
+        world.run(1 + looks);
+        (0..20).for_each(|_| world.tick());
+        world.settle();
+        assert_eq!(world.tags(), ["2"; 3], "{}", world.told());
+    }
+}
+
+#[test]
 fn the_failed_pod_is_taken_back_in_time() {
     assert_eq!(stuck(1, "blocked").tags(), [OLD], "the only one at once");
     for bad in BAD {

@@ -107,6 +107,6 @@ fn a_lost_claim_holds_hibernation_and_is_not_called_kept() {
     assert!(
         observed.status.conditions[0]
             .message
-            .contains("claims data-prod-s0-1, data-prod-s0-2 are")
+            .contains("lost (data-prod-s0-1, data-prod-s0-2)")
     );
 }

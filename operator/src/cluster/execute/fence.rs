@@ -1,0 +1,237 @@
+//! The fence of a rebuild. It is recorded on every volume claim of its shard, so it lives as long as the data. Members read a copy in
+//! `<cluster>-peer-tls`, which is made from the claims.
+//!
+//! In: claims. Out: an annotation on them, and the files of the Secret. Absent: when a fence is due (`plan::rebuild`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{PersistentVolumeClaim, Secret},
+};
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use kvfleet_api::admin::Rebuild;
+use kvfleet_crds::names::ANNOTATION_FORMED;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::uncached_claims;
+use crate::{
+    cluster::{
+        observe::{
+            Claim,
+            claims::{cluster_of, shard_of},
+            claims_to_come,
+        },
+        validate::Validated,
+    },
+    error::Error,
+    runtime::context::Context,
+};
+
+const ANNOTATION_FENCE: &str = "kvfleet.dev/fence";
+
+/// Keys of the members' Secret.
+pub type Files = BTreeMap<String, ByteString>;
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Record {
+    /// Where claims differ, the highest counts. The term cannot tell: it falls when a fence is taken back.
+    serial: u64,
+    order: Rebuild,
+}
+
+impl Record {
+    fn on(claim: &Claim) -> Option<Self> {
+        serde_json::from_str(claim.annotations().get(ANNOTATION_FENCE)?).ok()
+    }
+
+    fn after(last: Option<Self>, order: &Rebuild) -> Self {
+        Record {
+            serial: last.map_or(0, |last| last.serial.saturating_add(u64::from(last.order != *order))),
+            order: order.clone(),
+        }
+    }
+
+    fn file(&self, shard: u32) -> (String, ByteString) {
+        (Rebuild::fence_file(shard), ByteString(json!(self.order).to_string().into_bytes()))
+    }
+
+    /// With the mark that keeps a new group from being formed, which would begin below the fence.
+    fn annotations(&self) -> Value {
+        json!({ ANNOTATION_FENCE: json!(self).to_string(), ANNOTATION_FORMED: "true" })
+    }
+}
+
+/// None for a claim that is not this cluster's.
+fn own_shard(validated: &Validated, claim: &Claim) -> Option<u32> {
+    shard_of(&validated.names, &claim.name_any()).filter(|_| cluster_of(claim) == Some(validated.cluster_id.as_str()))
+}
+
+/// By shard.
+fn latest(validated: &Validated, claims: &[Claim]) -> BTreeMap<u32, Record> {
+    let of = |claim| Record::on(claim).and_then(|record| Some((own_shard(validated, claim)?, record)));
+    let mut records: Vec<(u32, Record)> = claims.iter().filter_map(of).collect();
+    records.sort_by_key(|(_, record)| record.serial);
+    records.into_iter().collect()
+}
+
+/// The fences that these claims record.
+pub fn files(validated: &Validated, claims: &[Claim]) -> Files {
+    latest(validated, claims)
+        .iter()
+        .map(|(shard, record)| record.file(*shard))
+        .collect()
+}
+
+/// The fences of the shards of these claims, past the cache: one that lags would bring back the fence before.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn uncached_files(context: &Context, validated: &Validated, seen: &[Claim]) -> Result<Files, Error> {
+    let shards: BTreeSet<u32> = seen.iter().filter_map(|claim| own_shard(validated, claim)).collect();
+    let mut claims = Vec::new();
+    for shard in shards {
+        let names = validated.names.clone().in_shard(shard);
+        claims.extend(Box::pin(claims_to_come::all(context, &validated.namespace, &names)).await?);
+    }
+    Ok(files(validated, &claims))
+}
+
+/// Makes this the fence of the shard: on the claims first, so that no pod reads one that could be forgotten.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn put(context: &Context, validated: &Validated, order: &Rebuild) -> Result<(), Error> {
+    let claims = uncached_claims(context, validated).await?;
+    let record = Record::after(latest(validated, &claims).remove(&validated.shard), order);
+    for claim in lacking(validated, &claims, &record) {
+        annotate(context, validated, claim, &record).await.map_err(not_recorded(claim))?;
+    }
+    publish(context, validated, &Files::from([record.file(validated.shard)])).await
+}
+
+/// Copies the fence to claims that are new or have lost it: those that have it may all be replaced one day.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn pass_on(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
+    let Some(record) = latest(validated, claims).remove(&validated.shard) else {
+        return Ok(());
+    };
+    for claim in lacking(validated, claims, &record) {
+        match annotate(context, validated, claim, &record).await {
+            // Its event causes the next look.
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
+            written => written.map_err(not_recorded(claim))?,
+        }
+    }
+    Ok(())
+}
+
+/// Writes these files to the members' Secret, and leaves the rest of it.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn publish(context: &Context, validated: &Validated, files: &Files) -> Result<(), Error> {
+    let (namespace, name) = (&validated.namespace, validated.names.peer_tls_secret());
+    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
+    let written = api
+        .patch(&name, &PatchParams::default(), &Patch::Merge(json!({ "data": files })))
+        .await;
+    written
+        .map(drop)
+        .map_err(Error::kubernetes(format!("write the fence to Secret {namespace}/{name}")))
+}
+
+fn lacking<'a>(validated: &Validated, claims: &'a [Claim], record: &Record) -> Vec<&'a Claim> {
+    let own = claims.iter().filter(|claim| own_shard(validated, claim) == Some(validated.shard));
+    own.filter(|claim| Record::on(claim).as_ref() != Some(record)).collect()
+}
+
+/// Under the claim's version: it may have a later record than was seen.
+async fn annotate(context: &Context, validated: &Validated, claim: &Claim, record: &Record) -> kube::Result<()> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &validated.namespace);
+    let patch = json!({ "metadata": { "resourceVersion": claim.resource_version(), "annotations": record.annotations() } });
+    api.patch_metadata(&claim.name_any(), &PatchParams::default(), &Patch::Merge(patch))
+        .await
+        .map(drop)
+}
+
+fn not_recorded(claim: &Claim) -> impl FnOnce(kube::Error) -> Error {
+    Error::kubernetes(format!("record the fence on the volume claim {}", claim.name_any()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::cluster::{
+        fixtures::{config, observed},
+        validate::validate,
+    };
+
+    fn order(rebuilds: u64) -> Rebuild {
+        Rebuild {
+            cluster_id: "ours".to_owned(),
+            survivor: 7,
+            term: rebuilds * Rebuild::TERM_STEP,
+        }
+    }
+
+    fn claim(name: &str, id: &str, record: Option<&Record>) -> Claim {
+        let metadata = json!({ "name": name, "labels": { "kvfleet.dev/cluster-id": id }, "annotations": record.map(Record::annotations) });
+        Arc::new(serde_json::from_value(json!({ "metadata": metadata })).unwrap())
+    }
+
+    /// A KvCluster without status, which has found the data of an earlier one.
+    fn recreated() -> Validated {
+        let mut observed = observed("{storage: {size: 1Gi}}");
+        observed.claims = vec![claim("data-prod-s0-0", "ours", None)];
+        validate(&observed, &config()).unwrap()
+    }
+
+    fn read(claims: &[Claim]) -> Vec<(String, Rebuild)> {
+        let files = files(&recreated(), claims).into_iter();
+        files
+            .map(|(name, bytes)| (name, serde_json::from_slice(&bytes.0).unwrap()))
+            .collect()
+    }
+
+    #[test]
+    fn a_recreated_kvcluster_finds_the_fence_of_each_shard_on_any_one_of_its_claims() {
+        let [first, second, foreign] = [1, 2, 3].map(|rebuilds| Record::after(None, &order(rebuilds)));
+        let claims = [
+            claim("data-prod-s0-0", "ours", None),
+            claim("data-prod-s0-1", "ours", Some(&first)),
+            claim("data-prod-s1-2", "ours", Some(&second)),
+            claim("data-prod-s0-4", "theirs", Some(&foreign)),
+            claim("backup-0", "ours", Some(&foreign)),
+        ];
+        assert_eq!(
+            read(&claims),
+            [("fence-s0.json".to_owned(), order(1)), ("fence-s1.json".to_owned(), order(2))]
+        );
+        assert_eq!(lacking(&recreated(), &claims, &first), [&claims[0]]);
+    }
+
+    #[test]
+    fn the_fence_written_last_counts_after_a_crash_between_two_claims() {
+        for (before, after) in [(1, 2), (1, 0)] {
+            let old = || Record::after(None, &order(before));
+            let new = Record::after(Some(old()), &order(after));
+            let mut claims = [
+                claim("data-prod-s0-0", "ours", Some(&new)),
+                claim("data-prod-s0-1", "ours", Some(&old())),
+            ];
+            assert_eq!(read(&claims)[0].1, order(after));
+            claims.reverse();
+            assert_eq!(read(&claims)[0].1, order(after));
+            assert_eq!(Record::after(Some(old()), &order(before)), old(), "a repeated step writes nothing");
+        }
+    }
+}

@@ -56,7 +56,7 @@ fn writes(span: Duration) -> Result<()> {
     namespace.settled("prod", 2)?;
 
     let (begun, before) = (Instant::now(), operator::writes(&namespace.name, None)?.len());
-    sleep(span);
+    let moves = volume_figure_moves(&namespace, span)?;
     let written = operator::writes(&namespace.name, None)?.into_iter().skip(before);
     let allowed = usize::try_from(begun.elapsed().as_secs() / 30 + 1)?;
     let (usage, others): (Vec<_>, Vec<_>) = written.partition(|write| write.ends_with("tenants acme"));
@@ -65,10 +65,26 @@ fn writes(span: Duration) -> Result<()> {
     let report = load.report()?;
     report.assert_sound();
     let (usage, puts) = (usage.len(), report.acknowledged);
-    println!("in {span:?} with {puts} puts the operator wrote usage {usage} times (bar: {allowed}) and besides {others:?} (bar: nothing)");
+    println!("in {span:?} with {puts} puts the tenant's usage was written {usage} times, the volumes' {moves} times (bar: {allowed} each)");
+    ensure!(
+        others == vec!["patch kvclusters prod"; moves],
+        "more than usage was written: {others:?}"
+    );
     ensure!(usage > 0, "usage has moved, and status does not say so");
-    ensure!(usage <= allowed && others.is_empty(), "above the bar");
+    ensure!(usage.max(moves) <= allowed, "above the bar");
     Ok(())
+}
+
+/// How often status gave other figures for what the volumes hold.
+fn volume_figure_moves(namespace: &Namespace, span: Duration) -> Result<usize> {
+    let figures = || namespace.field(CLUSTER, ".status.shards[0].members[*]['storageUsed','storageRoom']");
+    let (begun, mut told) = (Instant::now(), vec![figures()?]);
+    while begun.elapsed() < span {
+        sleep(Duration::from_secs(10));
+        told.push(figures()?);
+    }
+    told.dedup();
+    Ok(told.len() - 1)
 }
 
 /// Half way through, the primary is killed.

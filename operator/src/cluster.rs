@@ -13,7 +13,6 @@ pub(crate) mod fixtures;
 mod notes;
 mod objects;
 mod observe;
-pub mod orphans;
 mod outcome;
 mod pace;
 mod plan;

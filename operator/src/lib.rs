@@ -118,7 +118,6 @@ async fn lead(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdo
     let mut parts = JoinSet::new();
     parts.spawn(watches.run());
     parts.spawn(cluster::run(context.clone(), triggered.clusters));
-    parts.spawn(cluster::orphans::sweep(context.clone()));
     parts.spawn(tenant::run(context.clone(), triggered.tenants, triggered.changes));
     parts.spawn(context.clone().tidy());
     parts.spawn(async move { context.watchdog.run().await });

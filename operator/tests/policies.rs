@@ -188,6 +188,7 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     refused("a member's image", || pods.patch("prod-s0-0", &dry.0, &image)).await?;
     for change in [
         json!({ "labels": { "app.kubernetes.io/instance": "x" } }),
+        json!({ "ownerReferences": [{ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "name": "other", "uid": "u" }] }),
         json!({ "labels": { "app.kubernetes.io/instance": null } }),
         json!({ "annotations": { "kvfleet.dev/spec-hash": "b" } }),
         json!({ "finalizers": ["example.org/stay"] }),

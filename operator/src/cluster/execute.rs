@@ -6,13 +6,14 @@
 pub mod claims;
 pub mod fence;
 pub mod membership;
-pub mod pods;
+mod pods;
 mod rebuild;
 pub mod refusals;
 pub mod restart;
 pub mod set;
 pub mod settings;
 pub mod trust;
+mod uncached;
 pub mod volumes;
 
 use kube::{ResourceExt, runtime::events::EventType};
@@ -27,11 +28,7 @@ use kvfleet_crds::{
 use self::{claims::mark_formed, pods::make_again};
 use super::{
     notes::Notes,
-    observe::{
-        Claim, Observed,
-        claims::{cluster_of, is_formed},
-        claims_to_come,
-    },
+    observe::{Claim, Observed, claims::is_formed},
     plan::{Step, evidence::Founder},
     shard::shard,
     status::write::write,
@@ -90,7 +87,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             Ok(())
         }
         Step::Intend(founders) => {
-            let claims = uncached_claims(context, validated).await?;
+            let claims = uncached::claims(context, validated).await?;
             if claims.iter().any(is_formed) {
                 return Err(Error::Waits("a volume claim says by now that the group was formed".to_owned()));
             }
@@ -106,20 +103,10 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             initialize(context, validated, observed, &claims, bootstrap, founders).await
         }
         Step::Initialize { bootstrap, founders } => {
-            let claims = uncached_claims(context, validated).await?;
+            let claims = uncached::claims(context, validated).await?;
             initialize(context, validated, observed, &claims, bootstrap, founders).await
         }
     }
-}
-
-/// All of this cluster: also one of a pod that there is not may say that the group was formed.
-async fn uncached_claims(context: &Context, validated: &Validated) -> Result<Vec<Claim>, Error> {
-    if validated.spec.storage.is_in_memory() {
-        return Ok(Vec::new());
-    }
-    let mut claims = claims_to_come::all(context, &validated.namespace, &validated.names).await?;
-    claims.retain(|claim| cluster_of(claim) == Some(validated.cluster_id.as_str()));
-    Ok(claims)
 }
 
 /// Tells that the data is lost, and forgets what is known of the group that had it: its revisions say nothing of those to come. Told before

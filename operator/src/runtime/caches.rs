@@ -7,6 +7,7 @@
 mod claims;
 pub mod kept;
 mod nodes;
+pub mod packed;
 pub mod scope;
 pub mod stores;
 pub mod tenants;
@@ -22,7 +23,7 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
 };
-use kube::{Client, Resource, ResourceExt, api::PartialObjectMeta, runtime::reflector::Store};
+use kube::{Client, Resource, api::PartialObjectMeta, runtime::reflector::Store};
 use kvfleet_crds::{KvCluster, Tenant};
 use tokio::sync::watch;
 
@@ -100,10 +101,10 @@ fn decisive(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
     } = stores;
     vec![
         once_filled(clusters.store.clone()).boxed(),
-        once_filled(pods.store.clone()).boxed(),
-        once_filled(config_maps.store.clone()).boxed(),
-        once_filled(stateful_sets.store.clone()).boxed(),
-        once_filled(claims.store.clone()).boxed(),
+        pods.clone().filled().boxed(),
+        config_maps.clone().filled().boxed(),
+        stateful_sets.clone().filled().boxed(),
+        claims.clone().filled().boxed(),
     ]
 }
 
@@ -188,14 +189,6 @@ impl Caches {
             .map_or_else(Vec::new, |stores| stores.pods.of_cluster(cluster))
     }
 
-    /// Pods of any cluster, also of one that is gone. It looks at all of them.
-    pub fn pods_where(&self, holds: fn(&Pod) -> bool) -> Vec<Arc<Pod>> {
-        self.scopes
-            .iter()
-            .flat_map(|stores| stores.pods.store.state_filter(holds))
-            .collect()
-    }
-
     /// The metadata of a cluster's ConfigMaps.
     pub fn config_maps(&self, cluster: &Key) -> Vec<Arc<PartialObjectMeta<ConfigMap>>> {
         self.stores(&cluster.0)
@@ -229,13 +222,13 @@ impl Caches {
     pub fn version(&self, kind: &str, object: &Key) -> Option<String> {
         let stores = self.stores(&object.0)?;
         match kind {
-            "ServiceAccount" => version(&stores.service_accounts, object),
-            "ConfigMap" => version(&stores.config_maps, object),
-            "Service" => version(&stores.services, object),
-            "StatefulSet" => version(&stores.stateful_sets, object),
-            "PodDisruptionBudget" => version(&stores.disruption_budgets, object),
-            "NetworkPolicy" => version(&stores.network_policies, object),
-            "PersistentVolumeClaim" => version(&stores.claims, object),
+            "ServiceAccount" => stores.service_accounts.version(object),
+            "ConfigMap" => stores.config_maps.version(object),
+            "Service" => stores.services.version(object),
+            "StatefulSet" => stores.stateful_sets.version(object),
+            "PodDisruptionBudget" => stores.disruption_budgets.version(object),
+            "NetworkPolicy" => stores.network_policies.version(object),
+            "PersistentVolumeClaim" => stores.claims.version(object),
             _ => None,
         }
     }
@@ -257,13 +250,6 @@ impl Caches {
     fn stores(&self, namespace: &str) -> Option<&Stores> {
         self.scopes.iter().find(|stores| stores.scope.holds(namespace))
     }
-}
-
-fn version<K>(kept: &Kept<K>, object: &Key) -> Option<String>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
-    kept.get(object)?.resource_version()
 }
 
 #[cfg(test)]

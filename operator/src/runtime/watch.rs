@@ -18,6 +18,8 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
+use crate::error::chain;
+
 /// The API server ends a watch after this, and it is resumed without a list. One that is silent 5 s longer has a dead connection.
 const WATCH_SECONDS: u32 = 20;
 /// A page is in memory untrimmed, as text and as objects.
@@ -35,6 +37,10 @@ where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     watcher::watcher(api, config).backoff(Pauses(None))
+}
+
+pub fn log_break<K: Resource<DynamicType = ()>>(error: &watcher::Error) {
+    tracing::warn!(kind = %K::kind(&()), error = %chain(error), "a watch broke and is begun again");
 }
 
 /// The last pause, and when it began.

@@ -70,6 +70,10 @@ async fn the_fence_of_a_rebuild_lives_as_long_as_the_volumes() -> Result<()> {
 async fn pods_go_with_a_kvcluster_whose_set_was_being_made_again() -> Result<()> {
     let fleet = Fleet::start(Route::Proxied).await?;
     let run = formed(&fleet).await?;
+    run.give_up(SET);
+    run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await?;
+    run.fixed_point(converged).await?;
+    // The moment between the two sets, made to last.
     fleet.operator.kill();
     run.give_up(SET);
     let orphan = json!({ "propagationPolicy": "Orphan" });
@@ -81,7 +85,6 @@ async fn pods_go_with_a_kvcluster_whose_set_was_being_made_again() -> Result<()>
     run.until_so("the set is gone", &|site| site.all(SET).count() == 0).await?;
     run.give_up(POD);
     run.delete(CLUSTER, PROD).await?;
-    fleet.operator.start();
     run.until_so("the claims alone stay", &|site| {
         (site.all(POD).count(), site.all(CLAIM).count()) == (0, 3)
     })

@@ -1,5 +1,5 @@
 {{- if .Values.admissionPolicies.enabled }}
-{{- /* Of a member's pod the operator changes labels and annotations, and it deletes one that is to be made again. */}}
+{{- /* Of a member's pod the operator changes labels and annotations and adds its KvCluster as an owner, and it deletes one that is to be made again. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "pods" "resources" (dict "" (list "pods"))) }}
   validations:
   - expression: >-
@@ -8,10 +8,17 @@
     message: the operator of kvfleet may make no pod, and change and delete none but members
   - expression: >-
       request.operation != 'UPDATE' || (object.spec == oldObject.spec
-      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      && object.metadata.?finalizers == oldObject.metadata.?finalizers
       && object.metadata.?annotations[?'kvfleet.dev/spec-hash'] == oldObject.metadata.?annotations[?'kvfleet.dev/spec-hash'] &&
       {{- include "kvfleet.keepsIdentity" . | nindent 6 }})
     message: the operator of kvfleet may change nothing of a pod but labels and annotations, and not those that say what it is
+  - expression: >-
+      request.operation != 'UPDATE'
+      || (oldObject.metadata.?ownerReferences.orValue([]).all(owner, owner in object.metadata.?ownerReferences.orValue([]))
+      && object.metadata.?ownerReferences.orValue([]).all(owner, owner in oldObject.metadata.?ownerReferences.orValue([])
+      || (owner.kind == 'KvCluster' && owner.apiVersion.startsWith('kvfleet.dev/') && !owner.?controller.orValue(false)
+      && owner.name == oldObject.metadata.?labels[?'app.kubernetes.io/instance'].orValue(''))))
+    message: the operator of kvfleet may take no owner from a pod, and give it none but its KvCluster
 
 {{- /* An eviction shows the policy nothing of the pod but its name. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "evictions" "resources" (dict "" (list "pods/eviction"))) }}

@@ -18,7 +18,7 @@ use kvfleet_crds::names::ANNOTATION_FORMED;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::uncached_claims;
+use super::uncached;
 use crate::{
     cluster::{
         observe::{
@@ -106,7 +106,7 @@ pub async fn uncached_files(context: &Context, validated: &Validated, seen: &[Cl
 /// # Errors
 /// [`Error::Kubernetes`]
 pub async fn put(context: &Context, validated: &Validated, order: &Rebuild) -> Result<(), Error> {
-    let claims = uncached_claims(context, validated).await?;
+    let claims = uncached::claims(context, validated).await?;
     let record = Record::after(latest(validated, &claims).remove(&validated.shard), order);
     for claim in lacking(validated, &claims, &record) {
         annotate(context, validated, claim, &record).await.map_err(not_recorded(claim))?;

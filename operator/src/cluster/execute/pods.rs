@@ -8,30 +8,18 @@ use kube::{
     api::{DeleteParams, EvictParams, Preconditions},
 };
 
-use crate::{
-    cluster::observe::{Member, SeenPod},
-    error::Error,
-    runtime::context::Context,
-};
+use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 
 /// Deletes the pod of a member, if it is as it was seen.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
 pub async fn make_again(context: &Context, namespace: &str, member: &Member, why: &str) -> Result<(), Error> {
-    let Some(seen) = &member.seen else { return Ok(()) };
-    delete(context, namespace, &member.pod, seen, why).await
-}
-
-/// Deletes a pod, if it is as it was seen.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
-pub async fn delete(context: &Context, namespace: &str, pod: &str, seen: &SeenPod, why: &str) -> Result<(), Error> {
-    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    match api.delete(pod, &as_seen(seen)).await {
+    let Some(as_seen) = as_seen(member) else { return Ok(()) };
+    let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
+    match api.delete(pod, &as_seen).await {
         Ok(_) => {
-            tracing::info!(namespace, pod, why, "a pod is deleted");
+            tracing::info!(namespace, pod, why, "a pod is made again");
             Ok(())
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
@@ -44,9 +32,9 @@ pub async fn delete(context: &Context, namespace: &str, pod: &str, seen: &SeenPo
 /// # Errors
 /// [`Error::Waits`]; [`Error::Kubernetes`]
 pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Result<(), Error> {
-    let Some(seen) = &member.seen else { return Ok(()) };
+    let Some(as_seen) = as_seen(member) else { return Ok(()) };
     let parameters = EvictParams {
-        delete_options: Some(as_seen(seen)),
+        delete_options: Some(as_seen),
         ..EvictParams::default()
     };
     let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
@@ -64,9 +52,10 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
 }
 
 /// On the condition that it is the pod that was seen, as it was seen: one that has become ready in the meantime has another version.
-fn as_seen(seen: &SeenPod) -> DeleteParams {
-    DeleteParams::default().preconditions(Preconditions {
+fn as_seen(member: &Member) -> Option<DeleteParams> {
+    let seen = member.seen.as_ref()?;
+    Some(DeleteParams::default().preconditions(Preconditions {
         uid: seen.uid.clone(),
         resource_version: seen.version.clone(),
-    })
+    }))
 }

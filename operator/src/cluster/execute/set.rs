@@ -47,11 +47,10 @@ pub async fn differs(context: &Context, wanted: &StatefulSet, seen: Option<&Seen
 /// # Errors
 /// [`Error::NotOwned`]; [`Error::Kubernetes`].
 pub async fn write(context: &Context, wanted: &StatefulSet, seen: &mut Option<SeenSet>) -> Result<(), Error> {
-    // First: afterwards nothing tells that the template was edited.
-    if let Some(seen) = seen {
-        Box::pin(mark_edited_pods(context, wanted, seen)).await?;
-    }
+    // Only where another manager owns fields: a webhook that has changed since the last write is no edit, and restarts nothing.
     if let Some(seen) = seen.as_mut().filter(|seen| seen.edited) {
+        // First: afterwards nothing tells that the template was edited.
+        Box::pin(mark_edited_pods(context, wanted, seen)).await?;
         let (namespace, name) = (wanted.namespace().unwrap_or_default(), wanted.name_any());
         let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
         let stored = api.patch(&name, &PatchParams::apply(MANAGER), &put_back(wanted, seen)).await;

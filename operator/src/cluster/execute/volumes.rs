@@ -10,7 +10,7 @@ use k8s_openapi::api::{
     core::v1::{PersistentVolumeClaim, Pod},
 };
 use kube::{
-    Api, ResourceExt,
+    Api, Resource, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, Preconditions},
     runtime::events::EventType,
 };
@@ -144,9 +144,23 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
     Ok(())
 }
 
+/// Makes the KvCluster a second owner of the pods, so that they go with it also while they have no StatefulSet.
+async fn own_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
+    let owner = observed.cluster.owner_ref(&());
+    for Member { pod, seen, .. } in &observed.members {
+        let Some(seen) = seen else { continue };
+        let patch = Patch::Strategic(json!({ "metadata": { "uid": seen.uid, "ownerReferences": owner.as_slice() } }));
+        let patched = api.patch_metadata(pod, &PatchParams::default(), &patch).await;
+        patched.map_err(Error::kubernetes(format!("make the KvCluster an owner of {pod}")))?;
+    }
+    Ok(())
+}
+
 async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some(set) = &observed.set else { return Ok(()) };
     let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
+    Box::pin(own_pods(context, observed)).await?;
     let parameters = DeleteParams::orphan().preconditions(Preconditions {
         uid: set.uid.clone(),
         resource_version: None,

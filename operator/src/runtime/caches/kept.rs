@@ -1,10 +1,10 @@
-//! One kind of objects, as it is kept in memory.
+//! One kind of objects, kept in memory as typed values.
 //!
-//! In: a watch. Out: [`Kept`]: the objects, by name and by the cluster that they belong to; and word of each that has come, changed or
-//! gone, once it can be looked up. Absent: what a change means.
+//! In: a watch. Out: [`Kept`]: the objects by name; and word of each that has come, changed or gone, once it can be looked up. Absent: what
+//! a change means.
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::HashSet,
     fmt::Debug,
     sync::{
         Arc,
@@ -25,20 +25,13 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
-use crate::{
-    error::chain,
-    runtime::{
-        key::{Key, key, reference},
-        locked::Locked,
-        watch,
-    },
+use crate::runtime::{
+    key::{Key, reference},
+    watch,
 };
 
 /// What keeps one kind current while it is polled.
 pub type Watch = BoxFuture<'static, ()>;
-
-/// The names of objects, by the cluster that they belong to.
-type Index = HashMap<Key, BTreeSet<String>>;
 
 /// The objects of one kind and scope. Clones share them.
 #[derive(Clone)]
@@ -46,8 +39,6 @@ pub struct Kept<K: Resource<DynamicType = ()> + Clone + 'static> {
     pub store: Store<K>,
     /// Whether a complete list has come.
     pub listed: Arc<AtomicBool>,
-    cluster_of: fn(&K) -> Option<Key>,
-    by_cluster: Arc<Locked<Index>>,
 }
 
 /// What has happened to an object.
@@ -64,14 +55,13 @@ pub fn keep<K>(
     api: Api<K>,
     config: watcher::Config,
     trim: fn(&mut K),
-    cluster_of: fn(&K) -> Option<Key>,
     watches: &mut Vec<Watch>,
     tell: impl Fn(&K, Fate) + Send + 'static,
 ) -> Kept<K>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
-    follow(watch::events(api, config).map_ok(Seen::Event), trim, cluster_of, watches, tell)
+    follow(watch::events(api, config).map_ok(Seen::Event), trim, watches, tell)
 }
 
 /// What a watch tells.
@@ -84,7 +74,6 @@ pub(super) enum Seen<K: Resource<DynamicType = ()>> {
 pub(super) fn follow<K>(
     events: impl Stream<Item = watcher::Result<Seen<K>>> + Send + 'static,
     trim: fn(&mut K),
-    cluster_of: fn(&K) -> Option<Key>,
     watches: &mut Vec<Watch>,
     tell: impl Fn(&K, Fate) + Send + 'static,
 ) -> Kept<K>
@@ -95,8 +84,6 @@ where
     let kept = Kept {
         store,
         listed: Arc::default(),
-        cluster_of,
-        by_cluster: Arc::default(),
     };
     let mut noted = Noted {
         kept: kept.clone(),
@@ -108,7 +95,7 @@ where
         match seen {
             Ok(Seen::Event(event)) => noted.note(event.modify(|object| shrink(object, trim))),
             Ok(Seen::Unreadable(object)) => noted.remove(&object),
-            Err(error) => tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "a watch broke and is begun again"),
+            Err(error) => watch::log_break::<K>(&error),
         }
         future::ready(())
     });
@@ -116,13 +103,13 @@ where
     kept
 }
 
-/// A copy has no spare capacity. A list that was read and then filtered has: room for four volumes of a pod, where one is kept, is 10 KiB.
+/// A copy has no spare capacity. A list that was read from JSON has room for four items at least.
 fn shrink<K: Clone>(object: &mut K, trim: fn(&mut K)) {
     trim(object);
     *object = object.clone();
 }
 
-/// What keeps a store and its index as a watch tells.
+/// What keeps a store as a watch tells.
 struct Noted<K: Resource<DynamicType = ()> + Clone + 'static, F> {
     kept: Kept<K>,
     writer: Writer<K>,
@@ -143,7 +130,7 @@ where
             Event::Init | Event::InitApply(_) if is_first => self.writer.apply_watcher_event(&event),
             Event::InitDone if is_first => {
                 self.writer.apply_watcher_event(&event);
-                self.kept.store.state().iter().for_each(|object| self.there(object));
+                self.kept.store.state().iter().for_each(|object| (self.tell)(object, Fate::There));
                 self.kept.listed.store(true, Ordering::Relaxed);
             }
             Event::Init => {
@@ -168,29 +155,19 @@ where
             if old.meta() == object.meta() {
                 return;
             }
-            if old.meta().uid != object.meta().uid || (self.kept.cluster_of)(&old) != (self.kept.cluster_of)(&object) {
+            if old.meta().uid != object.meta().uid {
                 self.remove(&reference);
             }
         }
         self.writer.apply_watcher_event(&Event::Apply(object));
         if let Some(object) = self.kept.store.get(&reference) {
-            self.there(&object);
+            (self.tell)(&object, Fate::There);
         }
-    }
-
-    fn there(&self, object: &K) {
-        self.kept.index(object, |names, name| {
-            names.insert(name);
-        });
-        (self.tell)(object, Fate::There);
     }
 
     fn remove(&mut self, object: &ObjectRef<K>) {
         let Some(object) = self.kept.store.get(object) else { return };
         self.writer.apply_watcher_event(&Event::Delete(K::clone(&object)));
-        self.kept.index(&object, |names, name| {
-            names.remove(&name);
-        });
         (self.tell)(&object, Fate::Gone);
     }
 }
@@ -198,25 +175,6 @@ where
 impl<K: Resource<DynamicType = ()> + Clone + 'static> Kept<K> {
     pub fn get(&self, key: &Key) -> Option<Arc<K>> {
         self.store.get(&reference(key))
-    }
-
-    /// Those that belong to a cluster, by name.
-    pub fn of_cluster(&self, cluster: &Key) -> Vec<Arc<K>> {
-        let index = self.by_cluster.lock();
-        let names = index.get(cluster).into_iter().flatten();
-        names
-            .filter_map(|name| self.store.get(&ObjectRef::new(name).within(&cluster.0)))
-            .collect()
-    }
-
-    fn index(&self, object: &K, change: impl FnOnce(&mut BTreeSet<String>, String)) {
-        let Some(cluster) = (self.cluster_of)(object) else { return };
-        let mut index = self.by_cluster.lock();
-        let names = index.entry(cluster.clone()).or_default();
-        change(names, key(object).1);
-        if names.is_empty() {
-            index.remove(&cluster);
-        }
     }
 }
 
@@ -227,6 +185,7 @@ mod tests {
     use kvfleet_crds::Tenant;
 
     use super::*;
+    use crate::runtime::key::key;
 
     fn tenant(name: &str, cluster: &str) -> Tenant {
         let text = format!(
@@ -241,16 +200,13 @@ mod tests {
         let kept = Kept {
             store,
             listed: Arc::default(),
-            cluster_of: |tenant: &Tenant| Some((key(tenant).0, tenant.spec.cluster_ref.name.clone())),
-            by_cluster: Arc::default(),
         };
-        let prod = ("apps".to_owned(), "prod".to_owned());
         let told = RefCell::new(Vec::new());
         let mut noted = Noted {
             kept: kept.clone(),
             writer,
             unlisted: HashSet::new(),
-            tell: |tenant: &Tenant, fate| told.borrow_mut().push((key(tenant).1, fate, kept.of_cluster(&prod).len())),
+            tell: |tenant: &Tenant, fate| told.borrow_mut().push((key(tenant).1, fate, kept.store.len())),
         };
         let mut happens = |event: Event<Tenant>| {
             noted.note(event);
@@ -262,8 +218,6 @@ mod tests {
         assert_eq!(happens(Event::InitDone), named("a", Fate::There, 1));
         assert_eq!(happens(Event::Apply(tenant("b", "prod"))), named("b", Fate::There, 2));
         assert_eq!(happens(Event::Delete(tenant("b", "prod"))), named("b", Fate::Gone, 1));
-        assert_eq!(happens(Event::Apply(tenant("c", "other"))), named("c", Fate::There, 1));
-        happens(Event::Delete(tenant("c", "other")));
         for event in [Event::Init, Event::InitApply(tenant("a", "prod")), Event::InitDone] {
             assert_eq!(happens(event), [], "a list that shows nothing new causes no look");
         }

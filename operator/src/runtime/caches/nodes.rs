@@ -21,7 +21,7 @@ pub struct Cordoned(Option<Kept<PartialObjectMeta<Node>>>);
 impl Cordoned {
     pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<Watch>) -> Self {
         let config = watch::config().fields("spec.unschedulable=true");
-        Cordoned((*scope == Scope::All).then(|| keep(Api::all(client.clone()), config, trim, |_| None, watches, |_, _| {})))
+        Cordoned((*scope == Scope::All).then(|| keep(Api::all(client.clone()), config, trim, watches, |_, _| {})))
     }
 
     pub(super) fn has(&self, node: &str) -> bool {

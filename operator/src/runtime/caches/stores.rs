@@ -11,23 +11,24 @@ use k8s_openapi::api::{
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
-use kube::{Api, Client, Resource, api::PartialObjectMeta, core::NamespaceResourceScope, runtime::reflector::ObjectRef};
+use kube::{Api, Client, Resource, api::PartialObjectMeta, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
     KvCluster, Tenant,
     names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER, NODE_APPLICATION},
 };
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     claims,
-    kept::{Fate, Kept, Watch, keep},
+    kept::{Fate, Kept, Watch},
     nodes::Cordoned,
+    packed::Packed,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
     unreadable::keep_readable,
 };
 use crate::runtime::{
-    key::{Key, key, reference},
+    key::{key, reference},
     locked::Locked,
     triggers::{Change, Triggers},
     watch,
@@ -40,15 +41,15 @@ pub struct Stores {
     pub clusters: Kept<KvCluster>,
     pub tenants: Kept<Tenant>,
     pub tenant_index: Arc<Locked<TenantIndex>>,
-    pub pods: Kept<Pod>,
-    pub service_accounts: Kept<PartialObjectMeta<ServiceAccount>>,
+    pub pods: Arc<Packed<Pod>>,
+    pub service_accounts: Arc<Packed<PartialObjectMeta<ServiceAccount>>>,
     /// The members' files.
-    pub config_maps: Kept<PartialObjectMeta<ConfigMap>>,
-    pub services: Kept<PartialObjectMeta<Service>>,
-    pub stateful_sets: Kept<PartialObjectMeta<StatefulSet>>,
-    pub disruption_budgets: Kept<PartialObjectMeta<PodDisruptionBudget>>,
-    pub network_policies: Kept<PartialObjectMeta<NetworkPolicy>>,
-    pub claims: Kept<PersistentVolumeClaim>,
+    pub config_maps: Arc<Packed<PartialObjectMeta<ConfigMap>>>,
+    pub services: Arc<Packed<PartialObjectMeta<Service>>>,
+    pub stateful_sets: Arc<Packed<PartialObjectMeta<StatefulSet>>>,
+    pub disruption_budgets: Arc<Packed<PartialObjectMeta<PodDisruptionBudget>>>,
+    pub network_policies: Arc<Packed<PartialObjectMeta<NetworkPolicy>>>,
+    pub claims: Arc<Packed<PersistentVolumeClaim>>,
     pub cordoned: Cordoned,
 }
 
@@ -63,9 +64,9 @@ impl Stores {
             tenant_index,
             pods: made(scope.api(client), trim, triggers, &mut watches),
             service_accounts: made(scope.api(client), version_only, triggers, &mut watches),
-            config_maps: metadata(scope.api(client), triggers, &mut watches),
+            config_maps: made(scope.api(client), without_managers, triggers, &mut watches),
             services: made(scope.api(client), version_only, triggers, &mut watches),
-            stateful_sets: metadata(scope.api(client), triggers, &mut watches),
+            stateful_sets: made(scope.api(client), without_managers, triggers, &mut watches),
             disruption_budgets: made(scope.api(client), version_only, triggers, &mut watches),
             network_policies: made(scope.api(client), version_only, triggers, &mut watches),
             claims: made(scope.api(client), claims::trim, triggers, &mut watches),
@@ -77,64 +78,32 @@ impl Stores {
 }
 
 fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<KvCluster> {
-    keep_readable(
-        api,
-        watch::config(),
-        without_managers,
-        |_| None,
-        watches,
-        move |cluster, fate| {
-            if fate == Fate::There {
-                triggers.cluster(ObjectRef::from_obj(cluster));
-            }
-            triggers.change(Change::Cluster(key(cluster)));
-        },
-    )
+    keep_readable(api, watch::config(), without_managers, watches, move |cluster, fate| {
+        if fate == Fate::There {
+            triggers.cluster(ObjectRef::from_obj(cluster));
+        }
+        triggers.change(Change::Cluster(key(cluster)));
+    })
 }
 
 fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
-    keep_readable(
-        api,
-        watch::config(),
-        tenants::trim,
-        |_| None,
-        watches,
-        move |tenant, fate| {
-            index.lock().note(tenant, fate);
-            match fate {
-                Fate::There => triggers.tenant(ObjectRef::from_obj(tenant)),
-                Fate::Gone => triggers.change(Change::TenantGone(cluster_of(tenant))),
-            }
-        },
-    )
-}
-
-fn metadata<K>(api: Api<PartialObjectMeta<K>>, triggers: &Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<PartialObjectMeta<K>>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
-{
-    made(api, without_managers, triggers, watches)
-}
-
-/// Objects that were made for KvClusters: a change of one concerns its cluster.
-fn made<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<K>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
-{
-    let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_APPLICATION}={NODE_APPLICATION}"));
-    let triggers = triggers.clone();
-    keep(api, ours, trim, made_for, watches, move |object, _| {
-        if let Some(cluster) = made_for(object) {
-            triggers.cluster(reference(&cluster));
+    keep_readable(api, watch::config(), tenants::trim, watches, move |tenant, fate| {
+        index.lock().note(tenant, fate);
+        match fate {
+            Fate::There => triggers.tenant(ObjectRef::from_obj(tenant)),
+            Fate::Gone => triggers.change(Change::TenantGone(cluster_of(tenant))),
         }
     })
 }
 
-/// The KvCluster that an object was made for.
-fn made_for<K: Resource>(object: &K) -> Option<Key> {
-    let metadata = object.meta();
-    let cluster = metadata.labels.as_ref()?.get(LABEL_INSTANCE)?;
-    Some((metadata.namespace.clone()?, cluster.clone()))
+/// Objects that were made for KvClusters: a change of one concerns its cluster.
+fn made<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mut Vec<Watch>) -> Arc<Packed<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
+{
+    let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_APPLICATION}={NODE_APPLICATION}"));
+    let triggers = triggers.clone();
+    Packed::open(api, ours, trim, watches, move |cluster| triggers.cluster(reference(&cluster)))
 }
 
 /// Keeps only what tells that an object has changed, and whose it is.

@@ -55,7 +55,6 @@ pub fn keep_readable<K>(
     api: Api<K>,
     config: watcher::Config,
     trim: fn(&mut K),
-    cluster_of: fn(&K) -> Option<Key>,
     watches: &mut Vec<Watch>,
     tell: impl Fn(&K, Fate) + Send + 'static,
 ) -> Kept<K>
@@ -70,7 +69,7 @@ where
     let owed = Arc::new(Owed::default());
     watches.push(write_statuses(client, K::url_path, owed.clone()).boxed());
     let events = watch::events(api, config).map_ok(move |event| sort(event, &mut owed.lock()));
-    follow(events, trim, cluster_of, watches, tell)
+    follow(events, trim, watches, tell)
 }
 
 type Owed = Locked<HashMap<Key, Value>>;

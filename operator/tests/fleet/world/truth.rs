@@ -10,6 +10,8 @@ use crate::objects::{CLUSTER, Json, Kind, TENANT};
 pub fn judge_ready(site: &mut Site, kind: Kind, object: &Value) {
     let verdict = match kind {
         CLUSTER => cluster_in_force(site, object),
+        // A site knows the members of its own namespace only.
+        TENANT if object["spec"]["clusterRef"]["namespace"].is_string() => return,
         TENANT => tenant_in_force(site, object),
         _ => return,
     };

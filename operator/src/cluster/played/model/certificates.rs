@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use fastrand::Rng;
 use kvfleet_identity::{Authority, Certificate};
 
-use super::World;
 use crate::cluster::{
     execute::trust::loaded,
     plan::trust::{Act, Evidence, Leaf, next},
+    played::World,
 };
 
 const LIFE: Option<Duration> = Some(Duration::from_hours(24 * 90));

@@ -1,0 +1,230 @@
+//! One kind of the objects that were made for KvClusters, kept as JSON (docs/adr/0032).
+//!
+//! In: a watch. Out: [`Packed`]: the objects, by name and by cluster; and word of each cluster that a change concerns. The types of
+//! Kubernetes have room for every field that could be set, so a trimmed pod is several times as large as its text. Absent: KvClusters and
+//! Tenants, which are read too often to be parsed each time ([`super::kept`]).
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    marker::PhantomData,
+    sync::Arc,
+};
+
+use futures::{FutureExt, StreamExt, future};
+use kube::{
+    Api, Resource, ResourceExt,
+    runtime::watcher::{self, Event},
+};
+use kvfleet_crds::names::LABEL_INSTANCE;
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::sync::SetOnce;
+
+use super::kept::Watch;
+use crate::runtime::{
+    key::{Key, key},
+    locked::Locked,
+    watch,
+};
+
+/// The objects of one kind and scope.
+pub struct Packed<K> {
+    table: Locked<Table>,
+    listed: SetOnce<()>,
+    kind: PhantomData<K>,
+}
+
+#[derive(Default)]
+struct Table {
+    objects: BTreeMap<Arc<Key>, Entry>,
+    /// The name of a cluster, and an object of it.
+    by_cluster: BTreeSet<(String, Arc<Key>)>,
+}
+
+struct Entry {
+    json: Box<[u8]>,
+    cluster: Option<String>,
+    /// Whether it was there before the list that is coming, and has not been in it so far.
+    is_unlisted: bool,
+}
+
+impl<K> Packed<K>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
+{
+    /// Keeps the objects of an API, `trim`med, while the watch that it adds is polled. A change is told once it can be looked up.
+    pub fn open(
+        api: Api<K>,
+        config: watcher::Config,
+        trim: fn(&mut K),
+        watches: &mut Vec<Watch>,
+        tell: impl Fn(Key) + Send + 'static,
+    ) -> Arc<Self> {
+        let packed = Arc::new(Self::empty());
+        let written = packed.clone();
+        let watch = watch::events(api, config).for_each(move |event| {
+            match event {
+                Ok(event) => written.note(event.modify(trim)).into_iter().for_each(&tell),
+                Err(error) => watch::log_break::<K>(&error),
+            }
+            future::ready(())
+        });
+        watches.push(watch.boxed());
+        packed
+    }
+
+    /// Resolves when a complete list has come.
+    pub async fn filled(self: Arc<Self>) {
+        self.listed.wait().await;
+    }
+
+    pub fn get(&self, key: &Key) -> Option<Arc<K>> {
+        self.table.lock().unpack(key)
+    }
+
+    pub fn version(&self, key: &Key) -> Option<String> {
+        self.get(key)?.resource_version()
+    }
+
+    /// Those that belong to a cluster, by name.
+    pub fn of_cluster(&self, (namespace, name): &Key) -> Vec<Arc<K>> {
+        let table = self.table.lock();
+        let from = table
+            .by_cluster
+            .range((name.clone(), Arc::new((namespace.clone(), String::new())))..);
+        from.take_while(|(cluster, key)| cluster == name && key.0 == *namespace)
+            .filter_map(|(_, key)| table.unpack(key))
+            .collect()
+    }
+
+    fn empty() -> Self {
+        Packed {
+            table: Locked::default(),
+            listed: SetOnce::new(),
+            kind: PhantomData,
+        }
+    }
+
+    /// Gives the clusters that it concerns. A list is worked in as it comes: a second copy would double the memory.
+    fn note(&self, event: Event<K>) -> BTreeSet<Key> {
+        let mut table = self.table.lock();
+        match event {
+            Event::Init => {
+                table.objects.values_mut().for_each(|entry| entry.is_unlisted = true);
+                BTreeSet::new()
+            }
+            Event::Apply(object) | Event::InitApply(object) => {
+                let json = serde_json::to_vec(&object).unwrap_or_default();
+                table.put(key(&object), &json, object.labels().get(LABEL_INSTANCE))
+            }
+            Event::Delete(object) => table.remove(&key(&object)).into_iter().collect(),
+            Event::InitDone => {
+                // Only the first list sets it.
+                let _ = self.listed.set(());
+                table.remove_unlisted()
+            }
+        }
+    }
+}
+
+impl Table {
+    /// What a type has read, it writes and reads again. If not, that hides one object, and does not end the operator for all.
+    fn unpack<K: DeserializeOwned>(&self, key: &Key) -> Option<Arc<K>> {
+        let json = &self.objects.get(key)?.json;
+        serde_json::from_slice(json).ok().map(Arc::new)
+    }
+
+    fn put(&mut self, key: Key, json: &[u8], cluster: Option<&String>) -> BTreeSet<Key> {
+        if let Some(same) = self.objects.get_mut(&key).filter(|entry| *entry.json == *json) {
+            same.is_unlisted = false;
+            return BTreeSet::new();
+        }
+        let concerned = [self.remove(&key), cluster.map(|cluster| (key.0.clone(), cluster.clone()))];
+        let key = Arc::new(key);
+        self.by_cluster.extend(cluster.map(|cluster| (cluster.clone(), key.clone())));
+        let entry = Entry {
+            json: json.into(),
+            cluster: cluster.cloned(),
+            is_unlisted: false,
+        };
+        self.objects.insert(key, entry);
+        concerned.into_iter().flatten().collect()
+    }
+
+    /// Gives the cluster that it belonged to.
+    fn remove(&mut self, key: &Key) -> Option<Key> {
+        let (key, entry) = self.objects.remove_entry(key)?;
+        let (cluster, key) = self.by_cluster.take(&(entry.cluster?, key))?;
+        Some((key.0.clone(), cluster))
+    }
+
+    fn remove_unlisted(&mut self) -> BTreeSet<Key> {
+        let unlisted = self.objects.iter().filter(|(_, entry)| entry.is_unlisted);
+        let gone: Vec<_> = unlisted.map(|(key, _)| key.clone()).collect();
+        gone.iter().filter_map(|key| self.remove(key)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::Pod;
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod(namespace: &str, name: &str, cluster: &str) -> Pod {
+        serde_json::from_value(json!({ "metadata": { "namespace": namespace, "name": name, "labels": { LABEL_INSTANCE: cluster } } }))
+            .unwrap()
+    }
+
+    fn cluster(namespace: &str, name: &str) -> Key {
+        (namespace.to_owned(), name.to_owned())
+    }
+
+    #[test]
+    fn a_cluster_has_its_own_objects_and_none_of_a_namesake() {
+        let packed = Packed::empty();
+        for (namespace, name, cluster) in [
+            ("b", "y", "prod"),
+            ("b", "x", "prod"),
+            ("a", "x", "prod"),
+            ("c", "x", "prod"),
+            ("c", "z", "test"),
+        ] {
+            packed.note(Event::Apply(pod(namespace, name, cluster)));
+        }
+        assert_eq!(
+            packed.of_cluster(&cluster("b", "prod")),
+            ["x", "y"].map(|name| Arc::new(pod("b", name, "prod")))
+        );
+        assert_eq!(packed.of_cluster(&cluster("c", "prod")).len(), 1);
+        assert_eq!(
+            packed.note(Event::Apply(pod("c", "x", "test"))),
+            [cluster("c", "prod"), cluster("c", "test")].into()
+        );
+        assert_eq!(packed.of_cluster(&cluster("c", "prod")), []);
+    }
+
+    #[test]
+    fn a_new_list_tells_only_what_has_changed_and_nothing_stays_of_what_went() {
+        let packed = Arc::new(Packed::empty());
+        let (stays, goes) = (pod("a", "x", "prod"), pod("a", "y", "test"));
+        for event in [
+            Event::Init,
+            Event::InitApply(stays.clone()),
+            Event::InitApply(goes),
+            Event::InitDone,
+        ] {
+            assert_eq!(packed.clone().filled().now_or_never(), None);
+            packed.note(event);
+        }
+        assert_eq!(packed.clone().filled().now_or_never(), Some(()));
+        for event in [Event::Init, Event::InitApply(stays.clone())] {
+            assert_eq!(packed.note(event), [].into());
+        }
+        assert_eq!(packed.note(Event::InitDone), [cluster("a", "test")].into());
+        assert_eq!(packed.note(Event::Delete(stays)), [cluster("a", "prod")].into());
+        let table = packed.table.lock();
+        assert!(table.objects.is_empty() && table.by_cluster.is_empty());
+    }
+}

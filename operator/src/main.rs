@@ -14,6 +14,10 @@ use kvfleet_operator::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
+/// Most of what is cached is short strings, for each of which glibc takes 32 bytes; and it keeps what a burst of work has freed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 // One thread does: the operator waits for the network, and threads cost memory.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {

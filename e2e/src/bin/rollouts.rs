@@ -10,10 +10,16 @@ use clap::Parser;
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{self, UNTIL_ENDED},
+    probe::{Credentials, Probe, UNTIL_ENDED},
 };
 
+/// The load fills the machine. With the requests of idle pods, members and probe would be the last to get the processor.
+const MEMBER_REQUESTS: &str = "  resources: {requests: {cpu: 250m}}";
+const PROBE_REQUESTS: &str =
+    "apiVersion: v1\nkind: LimitRange\nmetadata: {name: probe}\nspec: {limits: [{type: Container, defaultRequest: {cpu: 200m}}]}";
+
 #[derive(Parser)]
+
 struct Arguments {
     /// Clusters that are made, one after the other.
     #[arg(long, default_value_t = 9)]
@@ -33,7 +39,13 @@ fn main() -> Result<()> {
     times.sort();
     let ready = *times.get(times.len() / 2).context("no formations")?;
     println!("KvCluster of 3 Ready after a median of {ready:.1?} (bar: 8 s): {times:.1?}");
-    let (probe, acme) = probe::store(&namespace, "bench", 3, "  quota: {keys: 100000000, storage: 100Gi}")?;
+    namespace.apply(PROBE_REQUESTS)?;
+    let probe = Probe::start(&namespace)?;
+    namespace.apply(&manifest::cluster_with("bench", 3, MEMBER_REQUESTS))?;
+    namespace.apply(&manifest::tenant("acme", "bench", "  quota: {keys: 100000000, storage: 100Gi}"))?;
+    namespace.ready("kvcluster/bench")?;
+    namespace.ready("tenant/acme")?;
+    let acme = Credentials::of(&namespace, "acme")?;
 
     let (mut gaps, mut requests, mut failed) = (Vec::new(), 0, 0);
     for run in 0..runs {

@@ -1956,8 +1956,8 @@ spec:
                     type: object
                 type: object
               terminationGracePeriodSeconds:
-                default: 75
-                description: How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 75.
+                default: 45
+                description: How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 45.
                 format: int64
                 maximum: 3600
                 minimum: 10

@@ -225,7 +225,7 @@ pub struct KvClusterSpec {
     #[schemars(with = "SecurityContext", extend("x-kubernetes-validations" = pods::container_rules()))]
     pub container_security_context: Option<SecurityContext>,
 
-    /// How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 75.
+    /// How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 45.
     #[serde(default = "pods::grace_seconds")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: i64,

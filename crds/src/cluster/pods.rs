@@ -61,7 +61,7 @@ pub enum Spread {
 
 /// Longer than a member takes to hand over, to drain its requests and to close its stores.
 pub(super) fn grace_seconds() -> i64 {
-    75
+    45
 }
 
 pub(super) fn non_root(field: &str) -> Rules {

@@ -153,7 +153,7 @@ fn index(text: &str) -> Result<u32, String> {
 
 fn delay(text: &str) -> Result<Duration, String> {
     match value::duration(text)? {
-        // The pod is killed after 75 s, and requests in flight need some of them.
+        // A supervisor kills the process after its grace period, and requests in flight need some of that.
         delay if delay.as_secs() > 30 => Err("is too long: at most 30s".to_owned()),
         delay => Ok(delay),
     }

@@ -20,7 +20,7 @@ use crate::data_dir::Lock;
 
 /// A handover takes a few milliseconds to a good target; a bad one costs an election, and then another attempt has no better chance.
 const HANDOVER: Duration = Duration::from_secs(2);
-/// How long requests under way may take. With the longest `drainDelay` (30 s) and two handovers it stays well under the grace of 75 s.
+/// How long requests under way may take. With the default `drainDelay` (5 s) and two handovers it stays well under the grace of 45 s.
 const UNDER_WAY: Duration = Duration::from_secs(20);
 
 /// Returns the lock: the data directory is free once it goes.

@@ -11,12 +11,13 @@
       && object.metadata.?finalizers == oldObject.metadata.?finalizers
       && object.metadata.?annotations[?'kvfleet.dev/spec-hash'] == oldObject.metadata.?annotations[?'kvfleet.dev/spec-hash'] &&
       {{- include "kvfleet.keepsIdentity" . | nindent 6 }})
-    message: the operator of kvfleet may change nothing of a pod but labels and annotations, and not those that say what it is
+    message: the operator of kvfleet may change nothing of a pod but labels, annotations and owners, and nothing that says what it is
   - expression: >-
       request.operation != 'UPDATE'
       || (oldObject.metadata.?ownerReferences.orValue([]).all(owner, owner in object.metadata.?ownerReferences.orValue([]))
       && object.metadata.?ownerReferences.orValue([]).all(owner, owner in oldObject.metadata.?ownerReferences.orValue([])
-      || (owner.kind == 'KvCluster' && owner.apiVersion.startsWith('kvfleet.dev/') && !owner.?controller.orValue(false)
+      || (owner.kind == 'KvCluster' && owner.apiVersion == 'kvfleet.dev/v1alpha1'
+      && !owner.?blockOwnerDeletion.orValue(false) && !owner.?controller.orValue(false)
       && owner.name == oldObject.metadata.?labels[?'app.kubernetes.io/instance'].orValue(''))))
     message: the operator of kvfleet may take no owner from a pod, and give it none but its KvCluster
 

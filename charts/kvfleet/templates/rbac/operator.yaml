@@ -38,7 +38,7 @@ write to the operator's own objects.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]
   verbs: [get, list, create, patch, delete]
-# The label of the primary's pod; and a pod that never ran is deleted, so that it is made again from a spec that was put right.
+# The primary's label, the mark of an edited template, a second owner; and a pod that never ran is deleted, so that it is made again from a spec that was put right.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, patch, delete]

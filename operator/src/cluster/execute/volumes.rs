@@ -145,14 +145,16 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
 }
 
 /// Makes the KvCluster a second owner of the pods, so that they go with it also while they have no StatefulSet.
-async fn own_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
+async fn add_cluster_as_owner(context: &Context, observed: &Observed) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let owner = observed.cluster.owner_ref(&());
     for Member { pod, seen, .. } in &observed.members {
         let Some(seen) = seen else { continue };
-        let patch = Patch::Strategic(json!({ "metadata": { "uid": seen.uid, "ownerReferences": owner.as_slice() } }));
+        let patch = Patch::Strategic(json!({ "metadata": { "resourceVersion": seen.version, "ownerReferences": owner.as_slice() } }));
         let patched = api.patch_metadata(pod, &PatchParams::default(), &patch).await;
-        patched.map_err(Error::kubernetes(format!("make the KvCluster an owner of {pod}")))?;
+        if !written(patched, format!("make the KvCluster an owner of {pod}"))? {
+            return Err(Error::Waits(format!("{pod} has just changed")));
+        }
     }
     Ok(())
 }
@@ -160,7 +162,7 @@ async fn own_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
 async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some(set) = &observed.set else { return Ok(()) };
     let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
-    Box::pin(own_pods(context, observed)).await?;
+    Box::pin(add_cluster_as_owner(context, observed)).await?;
     let parameters = DeleteParams::orphan().preconditions(Preconditions {
         uid: set.uid.clone(),
         resource_version: None,

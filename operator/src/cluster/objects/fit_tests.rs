@@ -41,7 +41,8 @@ fn new_defaults_restart_no_pod() {
     let released = "f1a40cbee6dc7d27";
     for same in [
         "",
-        "spread: Preferred, terminationGracePeriodSeconds: 75, containerSecurityContext: {}",
+        "terminationGracePeriodSeconds: 75",
+        "spread: Preferred, terminationGracePeriodSeconds: 45, containerSecurityContext: {}",
         "inheritedMetadata: {labels: {a: b}, annotations: {c: d}}, networkPolicy: {enabled: false}, monitoring: {podMonitor: true}",
     ] {
         assert_eq!(under(&private_registry(), same, "/spec_hash"), released, "{same}");

@@ -26,6 +26,8 @@ use crate::{cluster::validate::Validated, hash};
 
 /// A member that replays a long log is given ten minutes before it is restarted.
 const STARTUP_SECONDS: i32 = 600;
+/// An earlier default, which the API server has written into the KvClusters of that time. It counts as a default still.
+const FORMER_GRACE: i64 = 75;
 /// About what an idle member uses. A pod without requests is the first that a node evicts.
 const REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
 
@@ -74,7 +76,7 @@ fn shape(spec: &KvClusterSpec) -> Value {
         // In a list, because `{}` is not the default here.
         "podSecurityContext": spec.pod_security_context.as_slice(),
         "containerSecurityContext": spec.container_security_context,
-        "terminationGracePeriodSeconds": spec.termination_grace_period_seconds,
+        "terminationGracePeriodSeconds": Some(spec.termination_grace_period_seconds).filter(|seconds| *seconds != FORMER_GRACE),
         "replication": spec.replication,
         "logFormat": spec.logging.format,
     })

@@ -128,10 +128,11 @@ where
 }
 
 impl Table {
-    /// What a type has read, it writes and reads again. If not, that hides one object, and does not end the operator for all.
+    /// Parsing our own JSON should never fail. If it does, the object counts as absent: a panic would stop the work on every cluster.
     fn unpack<K: DeserializeOwned>(&self, key: &Key) -> Option<Arc<K>> {
         let json = &self.objects.get(key)?.json;
-        serde_json::from_slice(json).ok().map(Arc::new)
+        let object = serde_json::from_slice(json).inspect_err(|error| tracing::error!(?key, %error, "a cached object cannot be read"));
+        object.ok().map(Arc::new)
     }
 
     fn put(&mut self, key: Key, json: &[u8], cluster: Option<&String>) -> BTreeSet<Key> {

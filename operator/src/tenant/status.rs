@@ -123,13 +123,14 @@ pub async fn write_deleting(context: &Context, tenant: &Tenant, why: &str) -> Re
     store(context, tenant, &new).await.map(drop)
 }
 
+/// Under the version that was read: a status carries on parts of the one before, and a cache that lags would drop them.
 async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Result<Tenant, Error> {
     let name = tenant.name_any();
     let api: Api<Tenant> = Api::namespaced(context.client.clone(), &tenant.namespace().unwrap_or_default());
     let change = json!({
         "apiVersion": Tenant::api_version(&()),
         "kind": Tenant::kind(&()),
-        "metadata": { "name": name, "uid": tenant.metadata.uid },
+        "metadata": { "name": name, "uid": tenant.metadata.uid, "resourceVersion": tenant.resource_version() },
         "status": status,
     });
     api.patch_status(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(&change))

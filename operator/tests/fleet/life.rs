@@ -174,7 +174,7 @@ fn rotated(site: &Site) -> Result<()> {
     converged(site)
 }
 
-fn hibernated(site: &Site) -> Result<()> {
+pub fn hibernated(site: &Site) -> Result<()> {
     ensure!(
         site.all(POD).count() == 0 && has_reason(site.cluster(), "Hibernated"),
         "it is not hibernated"

@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::{
     expected::converged,
     fleet::{Fleet, Route},
-    life::{beside_undisturbed, live},
-    objects::TENANT,
+    life::{beside_undisturbed, hibernated, live},
+    objects::{POD, TENANT},
     rig::faults::Fault,
     run::Run,
     sizes::{has_bars, seeded, size},
@@ -58,6 +58,34 @@ async fn a_cache_from_before_a_scale_out_stops_no_voter() -> Result<()> {
         "no list was stale"
     );
     ensure!(run.site.borrow().starts == starts, "a member was restarted");
+    Ok(())
+}
+
+/// No member can be asked, so what the status has lost does not come back.
+#[tokio::test]
+async fn a_cache_from_before_a_tenant_was_placed_takes_nothing_from_its_status() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::new(&fleet, 0).await?;
+    fleet.operator.kill();
+    run.create_cluster().await?;
+    run.create_tenant("acme", "Retain").await?;
+    fleet.operator.start();
+    run.until(&converged).await?;
+    run.give_up(POD);
+    run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await?;
+    run.fixed_point(hibernated).await?;
+
+    fleet.operator.kill();
+    fleet.proxy.faults.lock().unwrap().certain = vec![Fault::StaleList, Fault::Delay];
+    fleet.operator.start();
+    run.edit(TENANT, "acme", &json!({ "spec": { "quota": { "keys": 7 } } })).await?;
+    run.until_so("the edit is seen", &|site| {
+        site.all(TENANT).all(|tenant| tenant["status"]["observedGeneration"] == 2)
+    })
+    .await?;
+    run.fixed_point(hibernated).await?;
+    let status = run.get(TENANT, "acme")?["status"].clone();
+    ensure!(status["credentialsSecret"].is_string() && status["shard"] == 0, "{status}");
     Ok(())
 }
 

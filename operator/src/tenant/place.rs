@@ -206,6 +206,14 @@ fn kept(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Cons
     Wanted { validated, tokens }
 }
 
+/// A cache that lags may show a Tenant that was deleted: its tenant must not come back, nor its token work again.
+async fn confirm_exists(shared: &Shared, tenant: &Tenant) -> Result<(), Error> {
+    match finalizer::read(&shared.context.client, tenant).await? {
+        Some(live) if live.metadata.deletion_timestamp.is_none() => Ok(()),
+        _ => Err(Error::Waits("the Tenant has just been deleted".to_owned())),
+    }
+}
+
 /// Has the log hold what is wanted, and waits a moment until every member enforces it.
 async fn settle(
     shared: &Shared,
@@ -234,6 +242,9 @@ async fn settle(
             (own.clone(), applied == Some(own.revision))
         }
         _ => {
+            if own.is_none_or(|own| own.state != TenantState::Active) {
+                Box::pin(confirm_exists(shared, tenant)).await?;
+            }
             let config = config(shared, tenant, cluster, wanted, own).await?;
             match put_or_postpone(members, name, config, validated, own).await {
                 Ok(status) => {

@@ -121,6 +121,8 @@ impl Workflow {
             Workflow::Deletion => {
                 run.give_up(POD);
                 run.delete(CLUSTER, PROD).await?;
+                // While members still run, the data of a Tenant with `Delete` may rightly be destroyed, which is another fixed point.
+                run.until_so("the pods are gone", &|site| site.all(POD).count() == 0).await?;
                 for tenant in ["acme", "retained", "erased", "late"] {
                     run.delete(TENANT, tenant).await?;
                 }

@@ -167,6 +167,17 @@ async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) ->
     Ok((members, stored))
 }
 
+/// A cache that lags may show a KvCluster from before a shard was added, and that shard may hold the name.
+async fn confirm_shards(context: &Context, cluster: &KvCluster) -> Result<(), Error> {
+    let (namespace, name) = key(cluster);
+    let live = Api::<KvCluster>::namespaced(context.client.clone(), &namespace).get(&name).await;
+    let live = live.map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?;
+    match live.uid() == cluster.uid() && shards(&live) == shards(cluster) {
+        true => Ok(()),
+        false => Err(Error::Waits("the KvCluster has just changed".to_owned())),
+    }
+}
+
 /// The shard for a name that no shard holds. It is written into the Tenant's status first: a write whose outcome is unknown is then repeated on
 /// the same shard, also by the next operator, and by another Tenant that claims the name, so that one log decides between them.
 ///
@@ -174,6 +185,7 @@ async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) ->
 /// [`Error::Kubernetes`]; [`Error::Waits`]
 pub async fn assign(shared: &Shared, cluster: &KvCluster, tenant: &Tenant, names: &Names) -> Result<Members, Error> {
     let (context, serving) = (&*shared.context, serving(cluster));
+    Box::pin(confirm_shards(context, cluster)).await?;
     if shards(cluster).len() == 1 {
         return Members::of(context, cluster, 0).await;
     }

@@ -30,7 +30,7 @@ use crate::{
     tls::TlsDirectory,
 };
 
-/// How long a starting member waits for another process to let go of the data directory: the grace that Kubernetes gives a pod that is
+/// How long a starting member waits for another process to let go of the data directory: more than the default grace of a pod that is
 /// deleted by force, whose successor starts while it still runs.
 const LOCK_PATIENCE: Duration = Duration::from_secs(75);
 

@@ -1,13 +1,21 @@
 //! Connections to other members as they are in production: TCP, with mutual TLS on it. In: an address. Out: an authenticated connection.
 //! Absent: when to dial (`link`).
 
+use std::{io, net::SocketAddr, time::Duration};
+
 use futures::{FutureExt, future::BoxFuture};
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 
-use super::link::{Caller, Dialed, Dialer};
+use super::{
+    lane::Lane,
+    link::{Caller, Dialed, Dialer},
+};
 use crate::tls::TlsDirectory;
+
+/// While an address does not answer, its name is resolved again this often.
+const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
 
 /// Dials with the certificates of a directory, as they are at that moment.
 pub(super) struct TlsDialer(pub(super) TlsDirectory);
@@ -16,7 +24,8 @@ impl Dialer for TlsDialer {
     fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
         let tls = self.0.client();
         async move {
-            let tcp = TcpStream::connect(&address).await.map_err(|error| error.to_string())?;
+            let resolve = || lookup_host(address.clone()).map(|found| found.map(Iterator::collect));
+            let tcp = connect(caller.lane, resolve).await.map_err(|error| error.to_string())?;
             tcp.set_nodelay(true).map_err(|error| error.to_string())?;
             // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
             let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
@@ -27,5 +36,58 @@ impl Dialer for TlsDialer {
             caller.start(stream).await
         }
         .boxed()
+    }
+}
+
+/// Follows a name that moves. The address of a pod that is gone refuses nothing, so a dial to it would last until its time is up, and hold
+/// up all calls on its lane to the pod that has the name by then.
+async fn connect<F>(lane: Lane, resolve: impl Fn() -> F) -> io::Result<TcpStream>
+where
+    F: Future<Output = io::Result<Vec<SocketAddr>>>,
+{
+    let mut addresses = resolve().await?;
+    loop {
+        let moved = async {
+            loop {
+                tokio::time::sleep(RESOLVE_AGAIN).await;
+                let mut found = resolve().await.unwrap_or_default();
+                found.retain(|address| !addresses.contains(address));
+                if !found.is_empty() {
+                    return found;
+                }
+            }
+        };
+        let new = tokio::select! {
+            biased;
+            connected = TcpStream::connect(addresses.as_slice()) => return connected,
+            new = moved => new,
+        };
+        tracing::info!(from = ?addresses, to = ?new, ?lane, "a member has moved while it was dialed");
+        // The old ones stay known, so that a name whose answers take turns does not restart the dial for ever.
+        addresses.splice(..0, new);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::RefCell, future::ready};
+
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dial_to_a_silent_address_follows_the_name() {
+        // Linux drops what is sent to a port whose backlog is full.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (silent, listening) = (socket.listen(0).unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let (old, new) = (silent.local_addr().unwrap(), listening.local_addr().unwrap());
+        let _backlog = TcpStream::connect(old).await.unwrap();
+
+        let answers = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
+        let resolve = || ready(answers.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
+        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve)).await;
+        assert_eq!(connected.expect("it waits for the old address").unwrap().peer_addr().unwrap(), new);
     }
 }

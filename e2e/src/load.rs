@@ -3,7 +3,7 @@
 //! Afterwards every acknowledged key is read back, and the whole history is judged as that of a fault run is. The largest gap is the longest
 //! time in which no write was acknowledged: what a user sees of a failover.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
 use kvfleet_client::data::Client;
@@ -28,6 +28,8 @@ pub struct Report {
     pub failed: u64,
     /// The longest time without an acknowledged write, milliseconds.
     pub largest_gap_ms: f64,
+    /// When it began, in seconds since 1970: where to look in the members' logs.
+    pub largest_gap_at: f64,
     /// Acknowledged keys that were absent or had another value afterwards.
     pub lost: Vec<String>,
     /// Why no order of the operations explains all answers, if none does.
@@ -60,7 +62,7 @@ pub async fn run(
     until: impl Future<Output = ()>,
     started: impl FnOnce(),
 ) -> Result<Report> {
-    let recorder = Recorder::default();
+    let (recorder, begun) = (Recorder::default(), UNIX_EPOCH.elapsed()?);
     let plan = Plan {
         members: &[0],
         clients: workers,
@@ -79,9 +81,11 @@ pub async fn run(
     load.stop().await?;
 
     let history = recorder.history();
+    let (gap, at) = largest_gap(history.acknowledged().map(|record| record.answered).collect(), end);
     let mut report = Report {
         acknowledged: history.acknowledged().count() as u64,
-        largest_gap_ms: largest_gap(history.acknowledged().map(|record| record.answered).collect(), end),
+        largest_gap_ms: gap as f64 / 1e6,
+        largest_gap_at: (begun + Duration::from_nanos(at)).as_secs_f64(),
         ..Report::default()
     };
     report.failed = history.records.len() as u64 - report.acknowledged;
@@ -95,14 +99,12 @@ pub async fn run(
     Ok(report)
 }
 
-/// Between two of these moments, in milliseconds. A run that ends in silence counts that silence too.
-fn largest_gap(mut answered: Vec<u64>, end: u64) -> f64 {
+/// Between two of these moments: its length and its start. A run that ends in silence counts that silence too.
+fn largest_gap(mut answered: Vec<u64>, end: u64) -> (u64, u64) {
     answered.push(end);
     answered.sort_unstable();
-    let gaps = answered
-        .windows(2)
-        .map(|pair| pair.iter().copied().reduce(|one, next| next - one).unwrap_or(0));
-    gaps.max().unwrap_or(end) as f64 / 1e6
+    let gaps = answered.iter().zip(answered.iter().skip(1)).map(|(one, next)| (next - one, *one));
+    gaps.max().unwrap_or((end, 0))
 }
 
 async fn read_back(client: &Client, written: &Record, recorder: &Recorder) -> Result<Record> {
@@ -135,8 +137,7 @@ mod tests {
 
     #[test]
     fn the_silence_at_the_end_counts() {
-        let ms = 1_000_000;
-        assert!((largest_gap(vec![5 * ms, ms, 2 * ms], 6 * ms) - 3.0).abs() < 1e-9);
-        assert!((largest_gap(vec![ms, 2 * ms], 9 * ms) - 7.0).abs() < 1e-9);
+        assert_eq!(largest_gap(vec![5, 1, 2], 6), (3, 2));
+        assert_eq!(largest_gap(vec![1, 2], 9), (7, 2));
     }
 }

@@ -29,6 +29,9 @@ pub enum Error {
     /// Something must come first, and its coming triggers the next attempt or a poll finds it.
     #[error("{0}")]
     Waits(String),
+    /// The API server has other objects than those that were decided on.
+    #[error("a cache is out of date")]
+    Stale,
     /// A Secret that cannot be made again is lost or unusable.
     #[error("the Secret {name} {problem}: {remedy}")]
     SecretLost {
@@ -137,6 +140,7 @@ impl Error {
             Error::Member { source, .. } if source.is_retryable() => Kind::Transient,
             Error::Member { .. } => Kind::Waits,
             Error::Waits(_) => Kind::Waits,
+            Error::Stale => Kind::Conflict,
             Error::BeingCollected { .. } => Kind::Transient,
             Error::NotOwned { .. }
             | Error::SecretLost { .. }

@@ -4,6 +4,7 @@
 //! there), a Secret with credentials, honest status. Absent: the data path: a Tenant that is placed is served without an operator.
 
 mod apply;
+mod basis;
 mod binding;
 mod cleanup;
 mod concerns;
@@ -47,6 +48,7 @@ use kvfleet_crds::Tenant;
 
 use self::{
     apply::apply,
+    basis::Basis,
     cleanup::clean_up,
     fetch::{Group, fetch},
     names::Names,
@@ -76,6 +78,8 @@ const SOON: Duration = Duration::from_millis(500);
 const PATIENTLY: Duration = Duration::from_secs(1);
 /// While a member is behind: that it has caught up is looked for, once for all Tenants of the cluster.
 const BEHIND: Duration = Duration::from_secs(10);
+/// While the caches lag: they may skip the version that was read past them, and then no watch reports its end.
+const LAGGING: Duration = Duration::from_secs(10);
 /// While a person has to act: most of what they can do is watched.
 const RARELY: Duration = Duration::from_secs(15);
 
@@ -105,35 +109,59 @@ impl Reconciler for Tenants {
     type Notes = Notes;
 
     async fn reconcile(&self, tenant: &Arc<Tenant>, memory: &mut Memory<Notes>) -> Result<Option<Duration>, Error> {
-        let (shared, names) = (&*self.shared, Names::of(tenant));
-        if tenant.metadata.deletion_timestamp.is_some() {
-            return clean_up(shared, tenant, &names).await;
-        }
-        if let Some(wait) = memory.notes.awaits_echo(tenant, Instant::now()) {
+        let is_deleted = tenant.metadata.deletion_timestamp.is_some();
+        if !is_deleted && let Some(wait) = memory.notes.awaits_echo(tenant, Instant::now()) {
             return Ok(Some(wait));
         }
-        let fetched = match fetch(shared, tenant, &names).await {
-            Ok(fetched) => fetched,
+        let cached = match Basis::cached(&self.shared, tenant.clone()).await {
+            Ok(cached) => cached,
+            Err(error) if is_deleted => return Err(error),
             Err(error) => {
+                let names = Names::of(tenant);
                 let stopped = Outcome::stopped(error, tenant, &names);
-                return report(&shared.context, tenant, &names, stopped, memory)
+                return report(&self.shared.context, tenant, &names, stopped, memory)
                     .await
                     .map(|_| Some(PATIENTLY));
             }
         };
-        let recorded = fetched.group.recorded(&names);
-        let validate = |()| validate(tenant, &names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
-        let verdict = fetched.consent.clone().and_then(validate);
-        let Some(mut outcome) = Box::pin(place(shared, tenant, &names, &fetched, verdict)).await else {
-            return Ok(fetched.group.again());
+        if !memory.notes.caches_lag {
+            let result = look(&cached, memory).await;
+            if !cached.is_stale() {
+                return result;
+            }
+            tracing::info!(tenant = cached.names.owner, "a cache is out of date: reading from the API server");
+        }
+        // Waiting for the caches would let the Tenant's owner put off a suspension for good, by editing without a pause.
+        let Some(live) = Box::pin(cached.live()).await? else {
+            return Ok(None);
         };
-        Box::pin(apply(shared, tenant, &names, &fetched, &mut outcome, &mut memory.notes.secret)).await;
-        let report = report(&shared.context, tenant, &names, outcome, memory).await?;
-        Ok(match &fetched.group {
-            Group::Reached { .. } => next_look(tenant, &report),
-            unasked => unasked.again(),
-        })
+        memory.notes.caches_lag = !cached.agrees_with(&live);
+        let again = look(&live, memory).await?;
+        Ok(again.into_iter().chain(memory.notes.caches_lag.then_some(LAGGING)).min())
     }
+}
+
+async fn look(basis: &Basis<'_>, memory: &mut Memory<Notes>) -> Result<Option<Duration>, Error> {
+    let Basis { shared, tenant, names, .. } = basis;
+    if tenant.metadata.deletion_timestamp.is_some() {
+        return clean_up(basis).await;
+    }
+    let fetched = fetch(basis).await;
+    let recorded = fetched.group.recorded(names);
+    let validate = |()| validate(tenant, names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
+    let verdict = fetched.consent.clone().and_then(validate);
+    let Some(mut outcome) = Box::pin(place(&fetched, verdict)).await else {
+        return Ok(fetched.group.again());
+    };
+    Box::pin(apply(&fetched, &mut outcome, &mut memory.notes.secret)).await;
+    if basis.is_stale() {
+        return Err(Error::Stale);
+    }
+    let report = report(&shared.context, tenant, names, outcome, memory).await?;
+    Ok(match &fetched.group {
+        Group::Reached { .. } => next_look(tenant, &report),
+        unasked => unasked.again(),
+    })
 }
 
 /// None for a Tenant at rest: watches and the survey of its cluster find whatever concerns it.

@@ -1,5 +1,5 @@
 proves: a Tenant that only a stale cache shows is not placed
-file: operator/src/tenant/place.rs
-find: 'Err(Error::Waits("the Tenant has just been deleted".to_owned()))'
-replace: 'Ok(())'
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, a_cache_from_before_a_deletion]
+file: operator/src/tenant/basis.rs
+find: 'live.is_some_and(|live| self.agrees_with(&live))'
+replace: 'live.is_none_or(|live| self.agrees_with(&live))'
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, old_tenants_bring_back]

@@ -35,17 +35,26 @@ impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Deb
 /// # Errors
 /// [`Error::NotOwned`]; [`Error::Kubernetes`].
 pub async fn apply<K: Object>(context: &Context, desired: K) -> Result<(), Error> {
-    match attempt(context, &desired).await {
+    apply_after(context, desired, async { Ok(()) }).await
+}
+
+/// As [`apply`], with a check that is awaited only if something is to be written.
+///
+/// # Errors
+/// As [`apply`], and those of `check`.
+pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
+    let Some(change) = look(context, &desired).await? else {
+        return Ok(());
+    };
+    check.await?;
+    match write::<K>(context, change).await {
         // The looks at several objects may make the RoleBinding of their namespace at once: the others find it as they want it.
         Err(error) if error.kind() == Kind::Conflict && look(context, &desired).await?.is_none() => Ok(()),
         result => result,
     }
 }
 
-async fn attempt<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
-    let Some(Change { key, hash, annotated }) = look(context, desired).await? else {
-        return Ok(());
-    };
+async fn write<K: Object>(context: &Context, Change { key, hash, annotated }: Change) -> Result<(), Error> {
     let (kind, namespace, name) = &key;
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
     // Forced: in an object that is ours, another manager's edit of a field that we set does not last.

@@ -13,6 +13,7 @@ use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
+    basis::Basis,
     fetch::Fetched,
     names::Names,
     notes::KnownSecret,
@@ -24,21 +25,22 @@ use super::{
 use crate::{
     error::{Error, chain},
     runtime::{
-        apply::{apply as apply_object, controller_of},
+        apply::{apply_after, controller_of},
         context::Context,
         key::key,
     },
 };
 
 /// Writes the credentials of a tenant that has its place, also where only an earlier generation was taken. A pause lets nothing through.
-pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fetched, outcome: &mut Outcome, known: &mut KnownSecret) {
-    if shared.doubted.lock().remove(&key(tenant)) {
+pub async fn apply(fetched: &Fetched<'_>, outcome: &mut Outcome, known: &mut KnownSecret) {
+    let Basis { shared, tenant, names, .. } = fetched.basis;
+    if shared.doubted.lock().remove(&key(&**tenant)) {
         *known = KnownSecret::Nothing;
     }
     let report = &mut outcome.report;
     let found = match (&fetched.cluster, &report.placed) {
         (Some(cluster), Some(placed)) if report.acceptance != Acceptance::Paused => {
-            let work = write(shared, tenant, names, cluster, report.shard, placed, known);
+            let work = write(fetched.basis, cluster, report.shard, placed, known);
             let found = shared.bindings.with(&names.namespace, work).await;
             if matches!(found, Ok(CredentialsState::Written)) {
                 report.token = Some(rotation::delivered(tenant, placed, Timestamp::now()));
@@ -48,7 +50,7 @@ pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fe
         _ if report.credentials == CredentialsState::Written && *known == KnownSecret::Nothing => {
             shared
                 .bindings
-                .with(&names.namespace, confirm(&shared.context, tenant, names, known))
+                .with(&names.namespace, look_for(&shared.context, tenant, names, known))
                 .await
         }
         _ => return,
@@ -64,7 +66,7 @@ pub async fn apply(shared: &Shared, tenant: &Tenant, names: &Names, fetched: &Fe
 }
 
 /// No token can be made now. Status still must not speak of a Secret that is gone.
-async fn confirm(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
+async fn look_for(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
     if owned(context, tenant, &names.secret).await?.is_none() {
         let why = format!(
             "the Secret {} is gone: it is written again once the Tenant is accepted",
@@ -77,14 +79,13 @@ async fn confirm(context: &Context, tenant: &Tenant, names: &Names, known: &mut 
 }
 
 async fn write(
-    shared: &Shared,
-    tenant: &Tenant,
-    names: &Names,
+    basis: &Basis<'_>,
     cluster: &KvCluster,
     shard: u32,
     placed: &TenantStatus,
     known: &mut KnownSecret,
 ) -> Result<CredentialsState, Error> {
+    let Basis { shared, tenant, names, .. } = basis;
     let name = names.secret.as_str();
     let Some(cluster_id) = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref()) else {
         return Ok(CredentialsState::Pending("the cluster has no identity yet".to_owned()));
@@ -98,7 +99,7 @@ async fn write(
         Credentials {
             name,
             namespace: &names.namespace,
-            owner: controller_of(tenant)?,
+            owner: controller_of(&**tenant)?,
             cluster: &names.cluster.1,
             cluster_id,
             endpoint: &names.endpoint,
@@ -112,7 +113,7 @@ async fn write(
         return Ok(CredentialsState::Written);
     }
     *known = KnownSecret::Nothing;
-    match apply_object(&shared.context, wanted).await {
+    match apply_after(&shared.context, wanted, basis.confirm()).await {
         Ok(()) => {}
         Err(Error::NotOwned { .. }) => {
             return Ok(CredentialsState::NotOwned(format!(
@@ -127,6 +128,7 @@ async fn write(
     // The name that status still has is one that an earlier spec gave.
     let former = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_deref());
     if let Some(former) = former.filter(|former| *former != name) {
+        basis.confirm().await?;
         remove(&shared.context, tenant, former).await?;
     }
     *known = holds;

@@ -5,37 +5,31 @@
 
 use std::time::{Duration, Instant};
 
-use kube::{Api, runtime::events::EventType};
-use kvfleet_api::{
-    Code,
-    tenant::{DeleteMode, TenantState, TenantStatus},
-};
+use kube::runtime::events::EventType;
+use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
 
 use super::{
     apply::remove_secret,
+    basis::Basis,
     fetch::{Group, fetch},
     finalizer,
-    members::Members,
     names::Names,
-    place::release,
     shared::Shared,
     status::write_deleting,
 };
 use crate::error::Error;
 
-/// How soon it is asked again whether the cluster exists.
-const AGAIN: Duration = Duration::from_secs(1);
-
 /// Takes one step towards the end, and says when the next is due; none: there is none.
 ///
 /// # Errors
-/// [`Error::Kubernetes`]; [`Error::Member`]
-pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result<Option<Duration>, Error> {
+/// [`Error::Kubernetes`]; [`Error::Member`]; [`Error::Stale`]
+pub async fn clean_up(basis: &Basis<'_>) -> Result<Option<Duration>, Error> {
+    let (shared, tenant, names) = (basis.shared, &*basis.tenant, &basis.names);
     if !finalizer::is_on(tenant) {
         return Ok(None);
     }
-    let fetched = fetch(shared, tenant, names).await?;
+    let fetched = fetch(basis).await;
     let wait = async |why: &str| {
         let why = if fetched.consent.is_ok() {
             why
@@ -44,17 +38,18 @@ pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result
         };
         write_deleting(&shared.context, tenant, why).await
     };
-    match (&fetched.cluster, &fetched.group) {
+    let cluster = fetched
+        .cluster
+        .as_deref()
+        .filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
+    match (cluster, &fetched.group) {
         // The way out when the cluster cannot be asked: the policy was changed, and the survey releases the tenant.
         _ if tenant.spec.deletion_policy == DeletionPolicy::Retain => {}
         (None, _) => {
-            if fetched.consent.is_ok() && cluster_exists(shared, names).await? {
-                return Ok(Some(AGAIN));
-            }
+            basis.confirm().await?;
             warn_of_data_left(shared, tenant).await;
         }
-        (Some(cluster), _) if cluster.metadata.deletion_timestamp.is_some() => warn_of_data_left(shared, tenant).await,
-        (Some(cluster), _) if !can_hold(cluster, tenant) => {}
+        (Some(cluster), _) if !can_hold(cluster, tenant) => _ = basis.confirm().await?,
         // Nothing is released or destroyed during a pause, and the finalizer stays until it ends, which is watched.
         (Some(cluster), _) if cluster.spec.maintenance.paused => {
             wait("the KvCluster is paused (maintenance.paused)").await?;
@@ -66,16 +61,10 @@ pub async fn clean_up(shared: &Shared, tenant: &Tenant, names: &Names) -> Result
         }
         (Some(_), Group::Busy { again }) => return Ok(Some(*again)),
         (Some(_), Group::Reached { members, .. }) => {
+            // Also when nothing was found: a shard that the cache lacks may hold the data.
+            let confirmed = basis.confirm().await?;
             if let Some(stored) = fetched.group.stored().filter(|stored| is_its_data(stored, names)) {
-                // The cache may show a policy that has been changed since, or a Tenant that has a successor by now.
-                let Some(live) = finalizer::read(&shared.context.client, tenant).await? else {
-                    return Ok(None);
-                };
-                match live.spec.deletion_policy {
-                    DeletionPolicy::Delete => destroy(members, stored, names).await?,
-                    DeletionPolicy::Retain if stored.state == TenantState::Active => release(members, stored).await?,
-                    DeletionPolicy::Retain => {}
-                }
+                members.destroy(stored, confirmed).await?;
             }
         }
     }
@@ -111,24 +100,6 @@ async fn warn_of_data_left(shared: &Shared, tenant: &Tenant) {
     }
 }
 
-async fn destroy(members: &Members, stored: &TenantStatus, names: &Names) -> Result<(), Error> {
-    let (name, uid) = (stored.name.as_str(), stored.config.uid.as_str());
-    let answer = members
-        .ask("delete the tenant", |client, address| async move {
-            client.delete_tenant(address, name, uid, DeleteMode::Delete).await
-        })
-        .await;
-    match answer {
-        Ok(()) => {
-            tracing::info!(tenant = names.owner, name, "its data is deleted");
-            Ok(())
-        }
-        // Another Tenant has the name by now: this one's data is gone.
-        Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
 /// A cluster that was never formed holds nothing.
 fn can_hold(cluster: &KvCluster, tenant: &Tenant) -> bool {
     let is_formed = cluster
@@ -137,25 +108,6 @@ fn can_hold(cluster: &KvCluster, tenant: &Tenant) -> bool {
         .flat_map(|status| &status.shards)
         .any(|shard| shard.formation != Formation::Pending);
     is_formed || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
-}
-
-/// The data is given up only after an uncached read.
-async fn cluster_exists(shared: &Shared, names: &Names) -> Result<bool, Error> {
-    let (namespace, name) = &names.cluster;
-    if !can_name_a_cluster(name) {
-        return Ok(false);
-    }
-    let api: Api<KvCluster> = Api::namespaced(shared.context.client.clone(), namespace);
-    let live = api
-        .get_metadata_opt(name)
-        .await
-        .map_err(Error::kubernetes(format!("read KvCluster {name}")))?;
-    Ok(live.is_some())
-}
-
-/// `clusterRef.name` is free text, and goes into a URL unescaped: `?watch=true` would make a read that does not end.
-fn can_name_a_cluster(name: &str) -> bool {
-    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 #[cfg(test)]
@@ -173,13 +125,5 @@ mod tests {
         ));
         acme.metadata.namespace = Some("other".to_owned());
         assert!(!is_its_data(&placed(), &Names::of(&acme)));
-    }
-
-    #[test]
-    fn a_cluster_name_cannot_change_the_request() {
-        assert!(can_name_a_cluster("prod-2"));
-        for name in ["?watch=true", "prod/status", "..", "a b", "%2f"] {
-            assert!(!can_name_a_cluster(name), "{name}");
-        }
     }
 }

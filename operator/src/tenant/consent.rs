@@ -58,6 +58,17 @@ impl Consents {
         if self.is_given(cluster, namespace) {
             return Ok(Ok(()));
         }
+        self.ask_live(cluster, namespace).await
+    }
+
+    /// By the labels that the API server has, where labels decide.
+    ///
+    /// # Errors
+    /// [`Error::Kubernetes`]
+    pub async fn ask_live(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
+        if allows(cluster, namespace, None) {
+            return Ok(Ok(()));
+        }
         let reads_labels = self.context.config.watch_namespaces.is_empty();
         if reads_labels && cluster.spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector {
             self.needed.notify_one();

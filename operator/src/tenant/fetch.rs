@@ -1,6 +1,6 @@
 //! What a reconciliation has to know: the cluster, what its members hold under the tenant's name, and which other Tenants want that name.
 //!
-//! In: a Tenant. Out: [`Fetched`]. A cluster that cannot be asked is a finding, not a failure: status says so. Absent: any judgement.
+//! In: a [`Basis`]. Out: [`Fetched`]. A cluster that cannot be asked is a finding, not a failure: status says so. Absent: any judgement.
 
 use std::{
     sync::Arc,
@@ -12,6 +12,7 @@ use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{
+    basis::Basis,
     consent::Consent,
     members::Members,
     names::Names,
@@ -21,12 +22,10 @@ use super::{
     turns::{Asked, Pass, Turn},
     validate::Recorded,
 };
-use crate::{
-    error::{Error, chain},
-    runtime::key::key,
-};
+use crate::{error::chain, runtime::key::key};
 
-pub struct Fetched {
+pub struct Fetched<'a> {
+    pub basis: &'a Basis<'a>,
     /// None also for a Tenant that has no consent and no data there: what is not fetched cannot leak.
     pub cluster: Option<Arc<KvCluster>>,
     pub consent: Consent,
@@ -113,13 +112,13 @@ fn recorded<'a>(owner: &str, stored: Option<&'a TenantStatus>) -> Recorded<'a> {
     }
 }
 
-/// # Errors
-/// [`Error::Kubernetes`] when it cannot be found out whether the cluster consents.
-pub async fn fetch(shared: &Shared, tenant: &Tenant, names: &Names) -> Result<Fetched, Error> {
+pub async fn fetch<'a>(basis: &'a Basis<'a>) -> Fetched<'a> {
+    let Basis { shared, tenant, names, .. } = basis;
     let caches = &shared.context.caches;
     let mut fetched = Fetched {
-        cluster: caches.cluster(&names.cluster),
-        consent: Ok(()),
+        basis,
+        cluster: basis.cluster.clone(),
+        consent: basis.consent.clone(),
         group: Group::Unavailable("there is no cluster".to_owned()),
         rivals: Vec::new(),
     };
@@ -133,19 +132,18 @@ pub async fn fetch(shared: &Shared, tenant: &Tenant, names: &Names) -> Result<Fe
                 ),
             });
         }
-        return Ok(fetched);
+        return fetched;
     };
-    fetched.consent = shared.consents.ask(&cluster, &names.namespace).await?;
     // A stranger costs the members no request and the cluster's Tenants no turn.
     if fetched.consent.is_err() && !was_placed(shared, tenant, names) {
         fetched.cluster = None;
-        return Ok(fetched);
+        return fetched;
     }
     fetched.group = reach(shared, tenant, names, &cluster).await;
     fetched.rivals = caches.tenants_named(&names.cluster, Some(&names.tenant));
     let is_allowed = |other: &Tenant| shared.consents.is_given(&cluster, &other.namespace().unwrap_or_default());
     fetched.rivals.retain(|other| other.uid() != tenant.uid() && is_allowed(other));
-    Ok(fetched)
+    fetched
 }
 
 /// Status says so; or, where that was never written or was erased, the last survey.

@@ -51,19 +51,7 @@ pub async fn remove(client: &Client, tenant: &impl Resource) -> Result<bool, Err
     write(client, tenant, finalizers).await.map(|()| true)
 }
 
-/// The Tenant as it is now, unless it is gone or another object has its name.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
-pub async fn read(client: &Client, tenant: &Tenant) -> Result<Option<Tenant>, Error> {
-    let live = api(client, tenant)
-        .get_opt(&tenant.name_any())
-        .await
-        .map_err(Error::kubernetes(format!("read Tenant {}", tenant.name_any())))?;
-    Ok(live.filter(|live| live.uid() == tenant.uid()))
-}
-
-/// As [`read`], also of a Tenant whose spec this operator cannot read.
+/// The Tenant's metadata as it is now, unless it is gone or another object has its name.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]

@@ -1,7 +1,7 @@
 //! The members of one shard of a Tenant's cluster: whom to ask, and in which order.
 //!
 //! In: the pods and the operator's certificate. Out: the first answer that settles a question, and what every member says of itself. Any
-//! member may be asked anything, so a question moves on from one that cannot be reached. Absent: what to ask.
+//! member may be asked anything, so a question moves on from one that cannot be reached. Absent: what to write.
 
 use std::{
     net::SocketAddr,
@@ -9,10 +9,15 @@ use std::{
 };
 
 use futures::future;
-use kvfleet_api::admin::MemberReport;
+use kvfleet_api::{
+    Code,
+    admin::MemberReport,
+    tenant::{DeleteMode, TenantConfig, TenantStatus},
+};
 use kvfleet_client::admin::{self, AdminClient};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
 
+use super::basis::Confirmed;
 use crate::{
     error::Error,
     runtime::{
@@ -64,19 +69,61 @@ impl Members {
         self.shard
     }
 
-    /// Asks one member after the other until the question is settled.
+    /// # Errors
+    /// [`Error::Member`]
+    pub async fn tenant(&self, name: &str) -> Result<Option<TenantStatus>, Error> {
+        self.ask("read the tenant", |address| self.client.tenant(address, name)).await
+    }
+
+    /// # Errors
+    /// [`Error::Member`]
+    pub async fn tenants(&self) -> Result<Vec<TenantStatus>, Error> {
+        self.ask("list the tenants", |address| self.client.tenants(address)).await
+    }
+
+    /// # Errors
+    /// [`Error::Member`]
+    pub async fn put(&self, name: &str, config: &TenantConfig, _: Confirmed) -> Result<TenantStatus, Error> {
+        self.ask("put the tenant", |address| self.client.put_tenant(address, name, config))
+            .await
+    }
+
+    /// Refuses access to a tenant and keeps its data.
     ///
     /// # Errors
-    /// [`Error::Member`] with what the last one said.
-    pub async fn ask<T, F, A>(&self, what: &str, question: F) -> Result<T, Error>
+    /// [`Error::Member`]
+    pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmed) -> Result<(), Error> {
+        let release = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Release);
+        self.ask("release the tenant", release).await?;
+        tracing::info!(tenant = config.owner, name, "released: its Tenant is gone, its data stays");
+        Ok(())
+    }
+
+    /// Deletes a tenant with its data.
+    ///
+    /// # Errors
+    /// [`Error::Member`]
+    pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmed) -> Result<(), Error> {
+        let delete = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Delete);
+        match self.ask("delete the tenant", delete).await {
+            Ok(()) => tracing::info!(tenant = config.owner, name, "its data is deleted"),
+            // Another Tenant has the name by now: this one's data is gone.
+            Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Asks one member after the other until the question is settled. An error holds what the last one said.
+    async fn ask<T, F, A>(&self, what: &str, question: F) -> Result<T, Error>
     where
-        F: Fn(AdminClient, SocketAddr) -> A,
+        F: Fn(SocketAddr) -> A,
         A: Future<Output = Result<T, admin::Error>>,
     {
         let begun = Instant::now();
         let mut last = Error::Waits("no pod has an address yet".to_owned());
         for (pod, address, _) in &self.ports {
-            match question(self.client.clone(), *address).await {
+            match question(*address).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
                     let is_settled = !error.is_retryable();

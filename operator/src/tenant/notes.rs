@@ -16,6 +16,8 @@ pub struct Notes {
     pub status_written: Option<(u64, Instant)>,
     /// What is known of the Secret since its watch last reported a change.
     pub secret: KnownSecret,
+    /// Whether the caches differed from the API server at the last look.
+    pub caches_lag: bool,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]

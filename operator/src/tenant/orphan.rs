@@ -7,12 +7,8 @@ use kube::{Api, ResourceExt};
 use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
 use kvfleet_crds::{KvCluster, Tenant};
 
-use super::{
-    members::Members,
-    place::{put, release},
-    shared::Shared,
-};
-use crate::{error::Error, runtime::key::key};
+use super::{basis::confirm_cluster, members::Members, shared::Shared};
+use crate::error::Error;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
@@ -23,15 +19,21 @@ enum Step {
 /// # Errors
 /// [`Error::Kubernetes`]; [`Error::Member`]
 pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, stored: &TenantStatus) -> Result<(), Error> {
-    match step(shared, cluster, stored).await? {
-        Some(Step::Release) => release(members, stored).await?,
-        Some(Step::Suspend) => {
+    let Some(step) = step(shared, cluster, stored).await? else {
+        return Ok(());
+    };
+    // Otherwise it is left to the next survey.
+    let Some(confirmed) = confirm_cluster(&shared.context, cluster).await? else {
+        return Ok(());
+    };
+    match step {
+        Step::Release => members.release(stored, confirmed).await?,
+        Step::Suspend => {
             let mut config = stored.config.clone();
             config.limits.access = Access::Suspended;
-            put(members, &stored.name, &config).await?;
+            members.put(&stored.name, &config, confirmed).await?;
             tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
         }
-        None => {}
     }
     Ok(())
 }
@@ -56,13 +58,7 @@ async fn step(shared: &Shared, cluster: &KvCluster, stored: &TenantStatus) -> Re
     if stored.config.limits.access == Access::Suspended || shared.consents.ask(cluster, namespace).await?.is_ok() {
         return Ok(None);
     }
-    let (namespace, name) = key(cluster);
-    let live = Api::<KvCluster>::namespaced(context.client.clone(), &namespace)
-        .get_metadata_opt(&name)
-        .await;
-    let live = live.map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?;
-    let is_latest = live.is_some_and(|live| live.uid() == cluster.uid() && live.metadata.generation == cluster.metadata.generation);
-    Ok(is_latest.then_some(Step::Suspend))
+    Ok(Some(Step::Suspend))
 }
 
 #[cfg(test)]
@@ -76,29 +72,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_tenant_that_cannot_be_read_is_suspended_when_consent_is_withdrawn() {
-        let context = context(|path| {
-            let uid = if path.ends_with("/apps/tenants/acme") { "u1" } else { "c1" };
-            (200, json!({ "metadata": { "uid": uid, "generation": 2 } }))
-        });
+        let context = context(|_| (200, json!({ "metadata": { "uid": "u1" } })));
         context.caches.tenant_scopes()[0].listed.store(true, Ordering::Relaxed);
         let shared = Shared::new(context);
-        for (from, generation, uid, access, expected) in [
-            ("Same", 2, "u1", Access::ReadOnly, Some(Step::Suspend)),
-            ("Same", 2, "u1", Access::Suspended, None),
-            ("Same", 1, "u1", Access::ReadWrite, None),
-            ("All", 2, "u1", Access::ReadWrite, None),
-            ("All", 2, "u0", Access::ReadWrite, Some(Step::Release)),
+        for (from, uid, access, expected) in [
+            ("Same", "u1", Access::ReadOnly, Some(Step::Suspend)),
+            ("Same", "u1", Access::Suspended, None),
+            ("All", "u1", Access::ReadWrite, None),
+            ("All", "u0", Access::ReadWrite, Some(Step::Release)),
         ] {
-            let metadata = json!({ "namespace": "storage", "name": "prod", "uid": "c1", "generation": generation });
+            let metadata = json!({ "namespace": "storage", "name": "prod" });
             let spec = json!({ "storage": { "size": "1Gi" }, "tenancy": { "allowedNamespaces": { "from": from } } });
             let cluster = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
             let mut stored = placed();
             (stored.config.uid, stored.config.limits.access) = (uid.to_owned(), access);
-            assert_eq!(
-                step(&shared, &cluster, &stored).await.unwrap(),
-                expected,
-                "{from} {generation} {uid}"
-            );
+            assert_eq!(step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
         }
     }
 }

@@ -1,25 +1,24 @@
 //! The tenant's place in the log: there, as validated, and in force.
 //!
 //! In: what was fetched, and whether the cluster takes the tenant. Out: an [`Outcome`]. What is stored already is not proposed again, so a
-//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided; and Kubernetes, but for confirmations by
-//! uncached reads.
+//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided.
 
 use std::time::{Duration, Instant};
 
 use k8s_openapi::jiff::Timestamp;
-use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use kube::runtime::reflector::ObjectRef;
 use kvfleet_api::{
     Code,
-    tenant::{Access, DeleteMode, TenantConfig, TenantState, TenantStatus},
+    tenant::{Access, TenantConfig, TenantState, TenantStatus},
 };
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{
+    basis::{Basis, Confirmed},
     consent::Consent,
     fetch::{Fetched, Group},
     finalizer,
     members::Members,
-    names::Names,
     outcome::{Acceptance, Outcome, Progress},
     rejection::Rejection,
     resolve,
@@ -62,13 +61,8 @@ enum Placement {
 }
 
 /// Step 3: brings the tenant to its place. None: its cluster has no turn for it now, so nothing was looked at, and nothing is told.
-pub async fn place(
-    shared: &Shared,
-    tenant: &Tenant,
-    names: &Names,
-    fetched: &Fetched,
-    verdict: Result<Validated, Rejection>,
-) -> Option<Outcome> {
+pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>) -> Option<Outcome> {
+    let Basis { shared, tenant, names, .. } = fetched.basis;
     let found = |acceptance, placed| {
         let mut outcome = Outcome::new(acceptance, placed, tenant, names);
         outcome.report.shard = fetched.group.shard().unwrap_or_default();
@@ -78,14 +72,14 @@ pub async fn place(
     if let Err(error) = finalizer::follow(&shared.context.client, tenant).await {
         // The Tenant's owner can make that write fail, and must not escape a suspension by it.
         if let (Some(cluster), Err(rejection)) = (&fetched.cluster, &fetched.consent) {
-            Box::pin(reject(shared, tenant, names, fetched, cluster, rejection.clone())).await?;
+            Box::pin(reject(fetched, cluster, rejection.clone())).await?;
         } else if let (Some(cluster), Group::Reached { members, .. }) = (&fetched.cluster, &fetched.group)
             && let Some(own) = fetched.group.stored_for(tenant)
             && may_write(cluster)
             && revokes(tenant, own)
         {
             let wanted = kept(tenant, cluster, own, &fetched.consent, Timestamp::now());
-            if let Err(error) = Box::pin(settle(shared, tenant, names, cluster, &wanted, members, Some(own))).await {
+            if let Err(error) = Box::pin(settle(fetched.basis, &wanted, members, Some(own))).await {
                 return Some(Outcome::stopped(error, tenant, names));
             }
         }
@@ -99,7 +93,7 @@ pub async fn place(
         (Some(cluster), Ok(validated)) => (cluster, validated),
         (None, Ok(_)) => return found(Acceptance::Unknown("there is no cluster".to_owned()), None),
         (None, Err(rejection)) => return found(Acceptance::Rejected(rejection), None),
-        (Some(cluster), Err(rejection)) => return Box::pin(reject(shared, tenant, names, fetched, cluster, rejection)).await,
+        (Some(cluster), Err(rejection)) => return Box::pin(reject(fetched, cluster, rejection)).await,
     };
     let (members, stored) = match &fetched.group {
         Group::Unavailable(_) if cluster.spec.maintenance.hibernated => return found(Acceptance::Hibernated, None),
@@ -109,13 +103,13 @@ pub async fn place(
     };
     let members = &match stored {
         Some(_) => members.clone(),
-        None => match route::assign(shared, cluster, tenant, names).await {
+        None => match route::assign(fetched.basis, cluster).await {
             Ok(members) => members,
             Err(error) => return Some(Outcome::stopped(error, tenant, names)),
         },
     };
     let tokens = rotation::wanted(tenant, stored, Timestamp::now());
-    match settle(shared, tenant, names, cluster, &Wanted { validated, tokens }, members, stored).await {
+    match settle(fetched.basis, &Wanted { validated, tokens }, members, stored).await {
         Err(error) => Some(Outcome::stopped(error, tenant, names)),
         Ok(Placement::Refused(rejection)) => found(Acceptance::Rejected(rejection), None),
         Ok(Placement::Unsettled(why)) => found(Acceptance::Unknown(why), None),
@@ -154,21 +148,15 @@ fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
 }
 
 /// A Tenant that is rejected, and may have been accepted before.
-async fn reject(
-    shared: &Shared,
-    tenant: &Tenant,
-    names: &Names,
-    fetched: &Fetched,
-    cluster: &KvCluster,
-    mut rejection: Rejection,
-) -> Option<Outcome> {
+async fn reject(fetched: &Fetched<'_>, cluster: &KvCluster, mut rejection: Rejection) -> Option<Outcome> {
+    let Basis { tenant, names, .. } = fetched.basis;
     let own = fetched.group.stored_for(tenant);
     let (mut placed, mut is_in_force, mut is_rotation_postponed, mut again) = (own.cloned().map(Box::new), false, false, None);
     match (&fetched.group, own) {
         (Group::Busy { .. }, _) => return None,
         (Group::Reached { members, .. }, Some(own)) if may_write(cluster) => {
             let wanted = kept(tenant, cluster, own, &fetched.consent, Timestamp::now());
-            match settle(shared, tenant, names, cluster, &wanted, members, Some(own)).await {
+            match settle(fetched.basis, &wanted, members, Some(own)).await {
                 Ok(Placement::Placed { status, behind, .. }) => {
                     (is_in_force, is_rotation_postponed) = (behind.is_empty(), Tokens::of(&status) != wanted.tokens);
                     placed = Some(status);
@@ -206,31 +194,17 @@ fn kept(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Cons
     Wanted { validated, tokens }
 }
 
-/// A cache that lags may show a Tenant that was deleted: its tenant must not come back, nor its token work again.
-async fn confirm_exists(shared: &Shared, tenant: &Tenant) -> Result<(), Error> {
-    match finalizer::read(&shared.context.client, tenant).await? {
-        Some(live) if live.metadata.deletion_timestamp.is_none() => Ok(()),
-        _ => Err(Error::Waits("the Tenant has just been deleted".to_owned())),
-    }
-}
-
 /// Has the log hold what is wanted, and waits a moment until every member enforces it.
-async fn settle(
-    shared: &Shared,
-    tenant: &Tenant,
-    names: &Names,
-    cluster: &KvCluster,
-    wanted: &Wanted,
-    members: &Members,
-    stored: Option<&TenantStatus>,
-) -> Result<Placement, Error> {
+async fn settle(basis: &Basis<'_>, wanted: &Wanted, members: &Members, stored: Option<&TenantStatus>) -> Result<Placement, Error> {
+    let Basis { shared, tenant, names, .. } = basis;
     let (name, validated) = (names.tenant.as_str(), &wanted.validated);
+    // A Tenant of the same namespace and name was deleted and made again before the old one was released.
     if let Some(stored) = stored
         && stored.config.uid != validated.uid
         && stored.state == TenantState::Active
         && stored.config.owner == validated.owner
     {
-        release_predecessor(shared, tenant, members, stored).await?;
+        members.release(stored, basis.confirm().await?).await?;
     }
     let own = stored.filter(|stored| stored.config.uid == validated.uid);
     let mut over_quota = false;
@@ -242,11 +216,7 @@ async fn settle(
             (own.clone(), applied == Some(own.revision))
         }
         _ => {
-            if own.is_none_or(|own| own.state != TenantState::Active) {
-                Box::pin(confirm_exists(shared, tenant)).await?;
-            }
-            let config = config(shared, tenant, cluster, wanted, own).await?;
-            match put_or_postpone(members, name, config, validated, own).await {
+            match put_or_postpone(members, name, wanted, own, basis.confirm().await?).await {
                 Ok(status) => {
                     over_quota = own.is_some_and(|old| falls_below_use(old, &status));
                     tracing::info!(tenant = validated.owner, name, revision = status.revision, "placed");
@@ -302,106 +272,40 @@ fn is_as_wanted(stored: &TenantStatus, validated: &Validated, tokens: Tokens) ->
 }
 
 /// The configuration to be stored. A KvCluster that was deleted and made again counts its generations from the beginning, while its volumes
-/// remember the old ones: then what is stored counts, once an uncached read has shown that it is not what is cached here that is old.
-/// The same holds for a Tenant after a restore of etcd.
-async fn config(
-    shared: &Shared,
-    tenant: &Tenant,
-    cluster: &KvCluster,
-    wanted: &Wanted,
-    own: Option<&TenantStatus>,
-) -> Result<TenantConfig, Error> {
-    let Wanted { validated, tokens } = wanted;
-    let stored_generation = own.map_or(0, |own| own.config.generation);
-    if stored_generation > validated.generation {
-        let live = finalizer::read(&shared.context.client, tenant).await?;
-        if live.is_none_or(|live| live.metadata.generation != tenant.metadata.generation) {
-            return Err(Error::Waits(format!(
-                "the Tenant {} has changed since it was read",
-                tenant.name_any()
-            )));
-        }
-    }
-    let stored_cluster_generation = own.map_or(0, |own| own.config.cluster_generation);
-    if stored_cluster_generation > validated.cluster_generation {
-        let name = cluster.name_any();
-        let api: Api<KvCluster> = Api::namespaced(shared.context.client.clone(), &cluster.namespace().unwrap_or_default());
-        let live = api
-            .get_opt(&name)
-            .await
-            .map_err(Error::kubernetes(format!("read KvCluster {name}")))?;
-        if live.is_none_or(|live| live.metadata.generation != cluster.metadata.generation || live.uid() != cluster.uid()) {
-            return Err(Error::Waits(format!("the KvCluster {name} has changed since it was read")));
-        }
-    }
-    Ok(TenantConfig {
+/// remember the old ones: then what is stored counts. The same holds for a Tenant after a restore of etcd.
+fn config(Wanted { validated, tokens }: &Wanted, own: Option<&TenantStatus>) -> TenantConfig {
+    TenantConfig {
         uid: validated.uid.clone(),
         owner: validated.owner.clone(),
-        generation: validated.generation.max(stored_generation),
-        cluster_generation: validated.cluster_generation.max(stored_cluster_generation),
+        generation: validated.generation.max(own.map_or(0, |own| own.config.generation)),
+        cluster_generation: validated.cluster_generation.max(own.map_or(0, |own| own.config.cluster_generation)),
         credential_generation: tokens.generation,
         previous_credential_issued_at: tokens.previous,
         limits: validated.limits.clone(),
-    })
-}
-
-/// A Tenant of the same namespace and name was deleted and made again before the old one was released. That the new one exists shows that
-/// the old one does not; the uncached read shows which of the two is new.
-async fn release_predecessor(shared: &Shared, tenant: &Tenant, members: &Members, stored: &TenantStatus) -> Result<(), Error> {
-    if finalizer::read(&shared.context.client, tenant).await?.is_none() {
-        return Err(Error::Waits(format!(
-            "the Tenant {} has changed since it was read",
-            tenant.name_any()
-        )));
     }
-    release(members, stored).await
-}
-
-/// Refuses access to a tenant and keeps its data.
-///
-/// # Errors
-/// [`Error::Member`]
-pub async fn release(members: &Members, stored: &TenantStatus) -> Result<(), Error> {
-    let (name, uid) = (stored.name.as_str(), stored.config.uid.as_str());
-    members
-        .ask("release the tenant", |client, address| async move {
-            client.delete_tenant(address, name, uid, DeleteMode::Release).await
-        })
-        .await?;
-    tracing::info!(tenant = stored.config.owner, name, "released: its Tenant is gone, its data stays");
-    Ok(())
 }
 
 /// Members of an older program or feature level accept one token only. A rotation would lock programs out, so it waits; the limits do not.
 async fn put_or_postpone(
     members: &Members,
     name: &str,
-    mut config: TenantConfig,
-    validated: &Validated,
+    wanted: &Wanted,
     own: Option<&TenantStatus>,
+    confirmed: Confirmed,
 ) -> Result<TenantStatus, Error> {
-    let answer = put(members, name, &config).await;
+    let mut config = config(wanted, own);
+    let answer = members.put(name, &config, confirmed).await;
     let is_unknown =
         matches!(&answer, Err(Error::Member { source, .. }) if matches!(source.code(), Some(Code::NotYetSupported | Code::InvalidBody)));
     let Some(own) = own.filter(|_| is_unknown && config.previous_credential_issued_at.is_some()) else {
         return answer;
     };
     let tokens = Tokens::of(own);
-    if is_as_wanted(own, validated, tokens) {
+    if is_as_wanted(own, &wanted.validated, tokens) {
         return Ok(own.clone());
     }
     (config.credential_generation, config.previous_credential_issued_at) = (tokens.generation, tokens.previous);
-    put(members, name, &config).await
-}
-
-/// # Errors
-/// [`Error::Member`]
-pub async fn put(members: &Members, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
-    members
-        .ask("put the tenant", |client, address| async move {
-            client.put_tenant(address, name, config).await
-        })
-        .await
+    members.put(name, &config, confirmed).await
 }
 
 /// Who does not enforce the stored configuration yet. Those that are down are not waited for: the Tenant is looked at again when all have

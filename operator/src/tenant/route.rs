@@ -20,7 +20,7 @@ use kvfleet_crds::{
 };
 use serde_json::json;
 
-use super::{loads::Load, members::Members, names::Names, shared::Shared, turns::Asked};
+use super::{basis::Basis, loads::Load, members::Members, turns::Asked};
 use crate::{
     error::Error,
     runtime::{context::Context, key::key},
@@ -158,37 +158,22 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, asked: Asked, nam
 
 async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) -> Result<(Members, Option<TenantStatus>), Error> {
     let members = Members::of(context, cluster, shard).await?;
-    let stored = members
-        .ask(
-            "read the tenant",
-            |client, address| async move { client.tenant(address, name).await },
-        )
-        .await?;
+    let stored = members.tenant(name).await?;
     Ok((members, stored))
-}
-
-/// A cache that lags may show a KvCluster from before a shard was added, and that shard may hold the name.
-async fn confirm_shards(context: &Context, cluster: &KvCluster) -> Result<(), Error> {
-    let (namespace, name) = key(cluster);
-    let live = Api::<KvCluster>::namespaced(context.client.clone(), &namespace).get(&name).await;
-    let live = live.map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?;
-    match live.uid() == cluster.uid() && shards(&live) == shards(cluster) {
-        true => Ok(()),
-        false => Err(Error::Waits("the KvCluster has just changed".to_owned())),
-    }
 }
 
 /// The shard for a name that no shard holds. It is written into the Tenant's status first: a write whose outcome is unknown is then repeated on
 /// the same shard, also by the next operator, and by another Tenant that claims the name, so that one log decides between them.
 ///
 /// # Errors
-/// [`Error::Kubernetes`]; [`Error::Waits`]
-pub async fn assign(shared: &Shared, cluster: &KvCluster, tenant: &Tenant, names: &Names) -> Result<Members, Error> {
+/// [`Error::Kubernetes`]; [`Error::Waits`]; [`Error::Stale`]
+pub async fn assign(basis: &Basis<'_>, cluster: &KvCluster) -> Result<Members, Error> {
+    let Basis { shared, tenant, names, .. } = basis;
     let (context, serving) = (&*shared.context, serving(cluster));
-    Box::pin(confirm_shards(context, cluster)).await?;
     if shards(cluster).len() == 1 {
         return Members::of(context, cluster, 0).await;
     }
+    basis.confirm().await?;
     let claimants = context.caches.tenants_named(&names.cluster, Some(&names.tenant));
     let intended = claimants
         .iter()
@@ -206,7 +191,7 @@ pub async fn assign(shared: &Shared, cluster: &KvCluster, tenant: &Tenant, names
     if recorded(tenant) != Some(shard) {
         let (name, change) = (
             tenant.name_any(),
-            json!({ "metadata": { "uid": tenant.metadata.uid }, "status": { "shard": shard } }),
+            json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "shard": shard } }),
         );
         Api::<Tenant>::namespaced(context.client.clone(), &names.namespace)
             .patch_status(&name, &PatchParams::default(), &Patch::Merge(change))

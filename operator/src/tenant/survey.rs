@@ -136,9 +136,7 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
 
 async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(Members, Vec<TenantStatus>), Error> {
     let members = Members::of(context, cluster, shard).await?;
-    let stored = members
-        .ask("list the tenants", |client, address| async move { client.tenants(address).await })
-        .await?;
+    let stored = members.tenants().await?;
     Ok((members, stored))
 }
 

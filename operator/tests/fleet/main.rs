@@ -19,5 +19,6 @@ mod rig;
 mod run;
 mod scale;
 mod sizes;
+mod stale;
 mod tenants;
 mod world;

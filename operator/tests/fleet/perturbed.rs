@@ -90,27 +90,6 @@ async fn a_cache_from_before_a_tenant_was_placed_takes_nothing_from_its_status()
 }
 
 #[tokio::test]
-async fn a_cache_from_before_a_deletion_brings_no_tenant_back() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::serving(&fleet, 0).await?;
-    run.create_tenant("erased", "Delete").await?;
-    run.fixed_point(converged).await?;
-    // The lists of this start are those that the next one gets.
-    fleet.operator.kill();
-    fleet.operator.start();
-    run.edit(TENANT, "erased", &json!({ "spec": { "quota": { "keys": 7 } } })).await?;
-    run.until(&converged).await?;
-    run.delete(TENANT, "erased").await?;
-    run.fixed_point(converged).await?;
-
-    fleet.operator.kill();
-    fleet.proxy.faults.lock().unwrap().certain = vec![Fault::StaleList, Fault::Delay];
-    fleet.operator.start();
-    run.create_tenant("later", "Retain").await?;
-    run.fixed_point(converged).await.map(drop)
-}
-
-#[tokio::test]
 async fn what_happened_in_an_outage_is_caught_up_without_a_restart() -> Result<()> {
     let fleet = Fleet::start(Route::Proxied).await?;
     let run = Run::serving(&fleet, 0).await?;

@@ -128,7 +128,7 @@ async fn edit(run: &Run<'_>, spec: Value) -> Result<()> {
     run.edit(TENANT, "acme", &json!({ "spec": spec })).await
 }
 
-async fn stored(run: &Run<'_>, name: &str, field: &str, value: Value) -> Result<()> {
+pub async fn stored(run: &Run<'_>, name: &str, field: &str, value: Value) -> Result<()> {
     run.until_so(&format!("{name} has {field} {value}"), &|site| {
         *site.stored_tenant(name).at(field) == value
     })

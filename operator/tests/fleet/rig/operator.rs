@@ -68,6 +68,10 @@ impl Operator {
             .is_some_and(|child| child.try_wait().unwrap().is_some())
     }
 
+    pub fn clear_log(&self) {
+        File::create(&self.log).unwrap();
+    }
+
     /// The last lines of its log, without those of other namespaces.
     pub fn log_of(&self, namespace: &str) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();

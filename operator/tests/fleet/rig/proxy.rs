@@ -32,6 +32,8 @@ pub struct Proxy {
     pub faults: Mutex<Faults>,
     /// While true, every connection is closed.
     pub is_down: watch::Sender<bool>,
+    /// The resource, such as `tenants`, whose lists repeat the last one, and whose new watches wait until this is none.
+    pub frozen: watch::Sender<Option<&'static str>>,
     /// What the API server itself refused, for the report of a test that fails: rights that the chart lacks show here.
     pub refused: Mutex<BTreeSet<String>>,
     upstream: kube::Client,
@@ -44,6 +46,7 @@ impl Proxy {
         let proxy = Arc::new(Proxy {
             faults: Mutex::default(),
             is_down: watch::Sender::new(false),
+            frozen: watch::Sender::default(),
             refused: Mutex::default(),
             upstream,
             crash_points,
@@ -51,6 +54,10 @@ impl Proxy {
         });
         tokio::spawn(proxy.clone().serve(listener));
         proxy
+    }
+
+    pub fn has_listed(&self, resource: &str) -> bool {
+        self.lists.lock().unwrap().keys().any(|uri| uri.contains(&format!("/{resource}?")))
     }
 
     async fn serve(self: Arc<Self>, listener: TcpListener) {
@@ -77,6 +84,12 @@ impl Proxy {
         // Other reads are consistent by the API's contract, and the operator relies on that before it deletes.
         let fills_cache = !is_watch && uri.contains("limit=") && !uri.contains("continue=") && !uri.contains("/namespaces/");
         let earlier = self.lists.lock().unwrap().get(&uri).cloned();
+        if self.frozen.borrow().is_some_and(|resource| head.uri.path().ends_with(resource)) {
+            match earlier {
+                Some(list) => return Ok(whole(200, list)),
+                None => drop(self.frozen.subscribe().wait_for(Option::is_none).await?),
+            }
+        }
         let odds = match (is_write, &earlier) {
             (true, _) => OF_WRITES,
             (false, Some(_)) => OF_LISTS,

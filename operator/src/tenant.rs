@@ -78,7 +78,7 @@ const SOON: Duration = Duration::from_millis(500);
 const PATIENTLY: Duration = Duration::from_secs(1);
 /// While a member is behind: that it has caught up is looked for, once for all Tenants of the cluster.
 const BEHIND: Duration = Duration::from_secs(10);
-/// While the caches lag: they may skip the version that was read past them, and then no watch reports its end.
+/// While the caches lag: an edit that was read from the API server may be undone without a watch event.
 const LAGGING: Duration = Duration::from_secs(10);
 /// While a person has to act: most of what they can do is watched.
 const RARELY: Duration = Duration::from_secs(15);
@@ -126,7 +126,7 @@ impl Reconciler for Tenants {
         };
         if !memory.notes.caches_lag {
             let result = look(&cached, memory).await;
-            if !cached.is_stale() {
+            if !cached.was_found_stale() {
                 return result;
             }
             tracing::info!(tenant = cached.names.owner, "a cache is out of date: reading from the API server");
@@ -154,7 +154,7 @@ async fn look(basis: &Basis<'_>, memory: &mut Memory<Notes>) -> Result<Option<Du
         return Ok(fetched.group.again());
     };
     Box::pin(apply(&fetched, &mut outcome, &mut memory.notes.secret)).await;
-    if basis.is_stale() {
+    if basis.was_found_stale() {
         return Err(Error::Stale);
     }
     let report = report(&shared.context, tenant, names, outcome, memory).await?;

@@ -50,7 +50,7 @@ pub async fn apply(fetched: &Fetched<'_>, outcome: &mut Outcome, known: &mut Kno
         _ if report.credentials == CredentialsState::Written && *known == KnownSecret::Nothing => {
             shared
                 .bindings
-                .with(&names.namespace, look_for(&shared.context, tenant, names, known))
+                .with(&names.namespace, check_exists(&shared.context, tenant, names, known))
                 .await
         }
         _ => return,
@@ -66,7 +66,7 @@ pub async fn apply(fetched: &Fetched<'_>, outcome: &mut Outcome, known: &mut Kno
 }
 
 /// No token can be made now. Status still must not speak of a Secret that is gone.
-async fn look_for(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
+async fn check_exists(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
     if owned(context, tenant, &names.secret).await?.is_none() {
         let why = format!(
             "the Secret {} is gone: it is written again once the Tenant is accepted",

@@ -1,4 +1,4 @@
-//! No write for a Tenant rests on a stale cache: what a look decided on is read again from the API server before the first one.
+//! What a look decides on. It is read again from the API server before the look writes to members or issues a Secret.
 //!
 //! In: a Tenant. Out: a [`Basis`], and [`Confirmed`], which every write to members asks for. It costs two reads for a look that writes, three
 //! under a namespace selector. Absent: the Tenant's status, whose writes name its version.
@@ -28,7 +28,7 @@ pub struct Basis<'a> {
     pub tenant: Arc<Tenant>,
     pub names: Names,
     pub cluster: Option<Arc<KvCluster>>,
-    /// Given where there is no cluster to refuse it.
+    /// `Ok` if there is no cluster.
     pub consent: Consent,
     is_current: OnceCell<bool>,
 }
@@ -87,7 +87,7 @@ impl<'a> Basis<'a> {
             && self.consent.is_ok() == other.consent.is_ok()
     }
 
-    /// Reads at most once.
+    /// Compares with the API server, and remembers the result.
     ///
     /// # Errors
     /// [`Error::Stale`]; [`Error::Kubernetes`]
@@ -102,7 +102,7 @@ impl<'a> Basis<'a> {
     }
 
     /// Whether a confirmation was refused.
-    pub fn is_stale(&self) -> bool {
+    pub fn was_found_stale(&self) -> bool {
         self.is_current.get() == Some(&false)
     }
 }

@@ -1,4 +1,4 @@
-//! What is remembered of a Tenant between looks. It spares requests; no decision rests on it.
+//! What is remembered of a Tenant between looks. It decides only which requests are made, and when.
 
 use std::time::{Duration, Instant};
 

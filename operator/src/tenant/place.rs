@@ -255,8 +255,7 @@ async fn settle(basis: &Basis<'_>, wanted: &Wanted, members: &Members, stored: O
     })
 }
 
-/// Whether the log has what is wanted. The generations of both objects do not count: many edits concern no member, and those that are
-/// stored go on refusing what an operator with older ones in its cache would put.
+/// Whether the log has what is wanted. The generations of both objects do not count: many edits concern no member.
 fn is_as_wanted(stored: &TenantStatus, validated: &Validated, tokens: Tokens) -> bool {
     let TenantConfig {
         uid,
@@ -273,6 +272,7 @@ fn is_as_wanted(stored: &TenantStatus, validated: &Validated, tokens: Tokens) ->
 
 /// The configuration to be stored. A KvCluster that was deleted and made again counts its generations from the beginning, while its volumes
 /// remember the old ones: then what is stored counts. The same holds for a Tenant after a restore of etcd.
+/// Members therefore cannot refuse an old spec: this is safe only on a confirmed basis.
 fn config(Wanted { validated, tokens }: &Wanted, own: Option<&TenantStatus>) -> TenantConfig {
     TenantConfig {
         uid: validated.uid.clone(),

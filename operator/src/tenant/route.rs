@@ -178,6 +178,7 @@ pub async fn assign(basis: &Basis<'_>, cluster: &KvCluster) -> Result<Members, E
     let intended = claimants
         .iter()
         .filter_map(|claimant| recorded(claimant))
+        .chain(recorded(tenant))
         .filter(|shard| serving.contains(shard))
         .min();
     let ledger = shared.loads.of(&names.cluster);

@@ -39,7 +39,7 @@ impl Dialer for TlsDialer {
     }
 }
 
-/// Follows a name that moves. The address of a pod that is gone refuses nothing, so a dial to it would last until its time is up, and hold
+/// Follows a name that moves. Packets to a pod that is gone are dropped silently, so a dial to it would last until its time is up, and hold
 /// up all calls on its lane to the pod that has the name by then.
 async fn connect<F>(lane: Lane, resolve: impl Fn() -> F) -> io::Result<TcpStream>
 where
@@ -63,7 +63,7 @@ where
             new = moved => new,
         };
         tracing::info!(from = ?addresses, to = ?new, ?lane, "a member has moved while it was dialed");
-        // The old ones stay known, so that a name whose answers take turns does not restart the dial for ever.
+        // The old ones stay known, so that a name whose answers take turns does not restart the dial repeatedly.
         addresses.splice(..0, new);
     }
 }

@@ -13,7 +13,10 @@ use kube::{
     Api, ResourceExt,
     api::{DeleteParams, ListParams},
 };
-use kvfleet_crds::names::{LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_TENANTS};
+use kvfleet_crds::{
+    Tenant,
+    names::{LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_TENANTS},
+};
 
 use crate::{
     error::{Error, chain},
@@ -29,7 +32,9 @@ pub struct Bindings {
 struct Known {
     /// Where the right is, as far as is known.
     bound: HashSet<String>,
-    /// Whether bindings that an operator before this one made have been looked for.
+    /// Where a binding was made or found, and has not been deleted.
+    made: HashSet<String>,
+    /// Whether bindings have been looked for: those of an operator before this one, and one whose answer was lost.
     has_found: bool,
 }
 
@@ -60,8 +65,11 @@ impl Bindings {
         let config = &self.context.config;
         let is_bound = self.known.lock().bound.contains(namespace);
         if !is_bound && config.watch_namespaces.is_empty() {
-            apply(&self.context, role_binding(NAMESPACE_BINDING_TENANTS, namespace, None, config)).await?;
-            self.known.lock().bound.insert(namespace.to_owned());
+            let applied = apply(&self.context, role_binding(NAMESPACE_BINDING_TENANTS, namespace, None, config)).await;
+            let mut known = self.known.lock();
+            applied.inspect_err(|_| known.has_found = false)?;
+            known.bound.insert(namespace.to_owned());
+            known.made.insert(namespace.to_owned());
         }
         self.context.secrets.watch(namespace);
         Ok(())
@@ -86,9 +94,7 @@ impl Bindings {
             .list_metadata(&named)
             .await
             .map_err(Error::kubernetes(format!("list the RoleBindings {NAMESPACE_BINDING_TENANTS}")))?;
-        let mut known = self.known.lock();
-        known.bound.extend(found.items.iter().filter_map(ResourceExt::namespace));
-        known.has_found = true;
+        self.known.lock().made.extend(found.items.iter().filter_map(ResourceExt::namespace));
         Ok(())
     }
 
@@ -100,23 +106,62 @@ impl Bindings {
         if !self.context.config.watch_namespaces.is_empty() || !is_listed {
             return;
         }
-        let has_found = self.known.lock().has_found;
+        let has_found = std::mem::replace(&mut self.known.lock().has_found, true);
         if !has_found && let Err(error) = self.find().await {
+            self.known.lock().has_found = false;
             tracing::warn!(error = %chain(&error), "bindings that an operator before this one made cannot be looked for");
         }
-        let mut empty = self.known.lock().bound.clone();
+        let mut empty = self.known.lock().made.clone();
         empty.retain(|namespace| !self.context.caches.has_tenants_in(namespace));
         for namespace in empty {
-            self.known.lock().bound.remove(&namespace);
-            let api: Api<RoleBinding> = Api::namespaced(self.context.client.clone(), &namespace);
-            match api.delete(NAMESPACE_BINDING_TENANTS, &DeleteParams::default()).await {
-                Ok(_) => tracing::info!(namespace, "holds no Tenant any more: the right on its Secrets is given back"),
-                Err(kube::Error::Api(status)) if status.code == 404 => {}
-                Err(error) => {
-                    tracing::warn!(namespace, error = %chain(&error), "the right on Secrets could not be given back");
-                    self.known.lock().bound.insert(namespace);
-                }
+            if let Err(error) = self.withdraw_from(&namespace).await {
+                tracing::warn!(namespace, error = %chain(&error), "the right on Secrets could not be given back");
             }
+        }
+    }
+
+    async fn withdraw_from(&self, namespace: &str) -> kube::Result<()> {
+        let tenants: Api<Tenant> = Api::namespaced(self.context.client.clone(), namespace);
+        // The cache may be from before the first of them.
+        if !tenants.list_metadata(&ListParams::default().limit(1)).await?.items.is_empty() {
+            return Ok(());
+        }
+        let api: Api<RoleBinding> = Api::namespaced(self.context.client.clone(), namespace);
+        // Before the request, so that a binding which a look makes meanwhile is not forgotten.
+        self.known.lock().made.remove(namespace);
+        let deleted = api.delete(NAMESPACE_BINDING_TENANTS, &DeleteParams::default()).await;
+        self.known.lock().bound.remove(namespace);
+        match deleted {
+            Ok(_) => tracing::info!(namespace, "holds no Tenant any more: the right on its Secrets is given back"),
+            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            Err(error) => {
+                self.known.lock().made.insert(namespace.to_owned());
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::runtime::tests::context;
+
+    #[tokio::test]
+    async fn the_right_stays_with_a_tenant_that_the_cache_lacks() {
+        for (tenants, stays) in [(json!([{ "metadata": {} }]), true), (json!([]), false)] {
+            let context = context(move |path| match path.rsplit('/').next() {
+                Some("tenants") => (200, json!({ "metadata": {}, "items": tenants })),
+                Some("rolebindings") => (200, json!({ "metadata": {}, "items": [{ "metadata": { "namespace": "apps" } }] })),
+                _ => (404, json!({ "status": "Failure", "code": 404 })),
+            });
+            context.caches.tenant_scopes()[0].listed.store(true, Ordering::Relaxed);
+            let bindings = Bindings::new(context);
+            bindings.withdraw().await;
+            assert_eq!(bindings.known.lock().made.contains("apps"), stays);
         }
     }
 }

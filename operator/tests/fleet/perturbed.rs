@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use serde_json::json;
 
 use crate::{
@@ -23,13 +23,17 @@ fn faults_of_the_api_server_lead_to_the_same_fixed_point() -> Result<()> {
     beside_undisturbed(async {
         let (fleet, runs) = (Fleet::start(Route::Proxied).await?, size("KVFLEET_RUNS", 4));
         fleet.proxy.faults.lock().unwrap().random = Some(seeded());
-        stream::iter(0..usize::try_from(runs)?)
+        // One that fails stops no other: failures are rare, and a second attempt takes as long.
+        let failed = stream::iter(0..usize::try_from(runs)?)
             .map(|number| live(&fleet, number))
             .buffer_unordered(SIDE_BY_SIDE)
-            .try_collect::<()>()
-            .await?;
+            .filter_map(|ended| std::future::ready(ended.err()))
+            .inspect(|error| println!("{error:#}"))
+            .count()
+            .await;
         let drawn = fleet.proxy.faults.lock().unwrap().drawn.clone();
         println!("{runs} runs under {drawn:?}");
+        ensure!(failed == 0, "{failed} runs failed");
         ensure!(!drawn.is_empty(), "there was no fault");
         Ok(())
     })

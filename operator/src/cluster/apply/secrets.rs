@@ -443,11 +443,24 @@ fn may_use(secret: &Secret, validated: &Validated) -> Result<(), Error> {
 
 /// The operator's own rights on Secrets in this namespace. They go with the last KvCluster.
 async fn bind(context: &Context, validated: &Validated) -> Result<(), Error> {
-    let clusters = context.caches.clusters(&validated.namespace);
-    let mut owners: Vec<OwnerReference> = clusters.iter().filter_map(|cluster| cluster.owner_ref(&())).collect();
-    owners.sort_by(|one, other| one.uid.cmp(&other.uid));
+    let owners = binding_owners(context, validated);
     let binding = role_binding(NAMESPACE_BINDING_CLUSTERS, &validated.namespace, Some(owners), &context.config);
     apply(context, binding).await
+}
+
+/// The cache may have gone back to before this KvCluster during the look, and a binding without an owner would never go. Another KvCluster
+/// that it lacks binds again when it is denied.
+fn binding_owners(context: &Context, validated: &Validated) -> Vec<OwnerReference> {
+    let clusters = context.caches.clusters(&validated.namespace);
+    let own = OwnerReference {
+        controller: None,
+        block_owner_deletion: None,
+        ..validated.owner.clone()
+    };
+    let mut owners: Vec<_> = clusters.iter().filter_map(|cluster| cluster.owner_ref(&())).chain([own]).collect();
+    owners.sort_by(|one, other| one.uid.cmp(&other.uid));
+    owners.dedup_by(|one, other| one.uid == other.uid);
+    owners
 }
 
 #[cfg(test)]

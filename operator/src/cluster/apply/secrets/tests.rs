@@ -41,6 +41,17 @@ fn what_lives_as_long_as_the_data_is_owned_by_its_claims_and_by_no_other() {
     assert_eq!(with_the_data(&validated("Delete"), &claims), [], "the data goes with the KvCluster");
 }
 
+#[tokio::test]
+async fn the_binding_is_owned_by_a_cluster_that_the_cache_lacks() {
+    let (context, validated) = (
+        crate::runtime::tests::context(|_| (404, serde_json::Value::Null)),
+        validated("Retain"),
+    );
+    let owners = binding_owners(&context, &validated);
+    let named: Vec<_> = owners.iter().map(|owner| (&owner.uid, owner.controller)).collect();
+    assert_eq!(named, [(&validated.owner.uid, None)]);
+}
+
 #[test]
 fn only_the_secret_of_the_same_data_is_used() {
     let validated = validated("Retain");

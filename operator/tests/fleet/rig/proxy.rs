@@ -84,7 +84,11 @@ impl Proxy {
         // Other reads are consistent by the API's contract, and the operator relies on that before it deletes.
         let fills_cache = !is_watch && uri.contains("limit=") && !uri.contains("continue=") && !uri.contains("/namespaces/");
         let earlier = self.lists.lock().unwrap().get(&uri).cloned();
-        if self.frozen.borrow().is_some_and(|resource| head.uri.path().ends_with(resource)) {
+        if self
+            .frozen
+            .borrow()
+            .is_some_and(|resource| head.uri.path().rsplit('/').next() == Some(resource))
+        {
             match earlier {
                 Some(list) => return Ok(whole(200, list)),
                 None => drop(self.frozen.subscribe().wait_for(Option::is_none).await?),

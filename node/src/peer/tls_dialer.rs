@@ -14,7 +14,7 @@ use super::{
 };
 use crate::tls::TlsDirectory;
 
-/// While an address does not answer, its name is resolved again this often.
+/// While an address does not answer, its name is resolved again this often: one lookup at a time, 20 at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
 
 /// Dials with the certificates of a directory, as they are at that moment.

@@ -22,7 +22,7 @@ pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, sto
     let Some(step) = step(shared, cluster, stored).await? else {
         return Ok(());
     };
-    // Otherwise it is left to the next survey.
+    // With a stale KvCluster the step is left to the next survey.
     let Some(confirmed) = confirm_cluster(&shared.context, cluster).await? else {
         return Ok(());
     };

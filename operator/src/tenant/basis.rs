@@ -146,7 +146,23 @@ fn can_name_a_cluster(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::runtime::tests::context;
+
+    #[tokio::test]
+    async fn only_the_latest_cluster_is_confirmed() {
+        let cluster = |uid: &str, generation: i64| {
+            let metadata = json!({ "namespace": "storage", "name": "prod", "uid": uid, "generation": generation });
+            json!({ "metadata": metadata, "spec": { "storage": { "size": "1Gi" } } })
+        };
+        let context = context(move |_| (200, cluster("c1", 2)));
+        for (uid, generation, is_confirmed) in [("c1", 2, true), ("c1", 1, false), ("c0", 2, false)] {
+            let cached = serde_json::from_value(cluster(uid, generation)).unwrap();
+            assert_eq!(confirm_cluster(&context, &cached).await.unwrap().is_some(), is_confirmed);
+        }
+    }
 
     #[test]
     fn a_cluster_name_cannot_change_the_request() {

@@ -20,10 +20,12 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use futures::{Stream, stream};
 use kvfleet_identity::ClusterId;
 use prost::Message;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
+    sync::broadcast,
     time::Instant,
 };
 
@@ -112,6 +114,8 @@ pub(super) enum HelloError {
 pub(super) struct Greeter {
     own: Hello,
     members: Mutex<BTreeMap<u64, Known>>,
+    /// The sender of each hello, for the dials that are under way.
+    senders: broadcast::Sender<u64>,
     refused: AtomicU64,
     strange: Sample,
 }
@@ -129,6 +133,7 @@ impl Greeter {
         Greeter {
             own,
             members: Mutex::default(),
+            senders: broadcast::Sender::new(MOST_KNOWN),
             refused: AtomicU64::new(0),
             strange: Sample::new(),
         }
@@ -142,6 +147,14 @@ impl Greeter {
     pub(super) fn levels_of(&self, member: u64) -> Option<Levels> {
         let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
         members.get(&member).map(|known| known.levels)
+    }
+
+    /// An item for each hello of `member` from now on, whoever dialed. It ends for a reader that is [`MOST_KNOWN`] hellos behind.
+    pub(super) fn hellos_of(&self, member: u64) -> impl Stream<Item = ()> + use<> {
+        stream::unfold(self.senders.subscribe(), move |mut senders| async move {
+            while senders.recv().await.ok()? != member {}
+            Some(((), senders))
+        })
     }
 
     /// How many connections were refused for their hello.
@@ -217,6 +230,8 @@ impl Greeter {
             at: Instant::now(),
         };
         members.insert(theirs.sender, known);
+        // An error only says that no dial is under way.
+        let _ = self.senders.send(theirs.sender);
         is_told
     }
 }

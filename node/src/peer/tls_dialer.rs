@@ -1,9 +1,9 @@
 //! Connections to other members as they are in production: TCP, with mutual TLS on it. In: an address. Out: an authenticated connection.
 //! Absent: when to dial (`link`).
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, pin::pin, time::Duration};
 
-use futures::{FutureExt, future::BoxFuture};
+use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream};
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
@@ -16,6 +16,8 @@ use crate::tls::TlsDirectory;
 
 /// While an address does not answer, its name is resolved again this often: one lookup at a time, 20 at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
+/// How many hellos of a member start a lookup, in one dial: as many as there are lanes. A lookup holds a blocking thread until it ends.
+const MOST_EXTRA_LOOKUPS: usize = 4;
 
 /// Dials with the certificates of a directory, as they are at that moment.
 pub(super) struct TlsDialer(pub(super) TlsDirectory);
@@ -23,9 +25,10 @@ pub(super) struct TlsDialer(pub(super) TlsDirectory);
 impl Dialer for TlsDialer {
     fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
         let tls = self.0.client();
+        let hellos = caller.piggyback.greeter.hellos_of(caller.ends.target);
         async move {
             let resolve = || lookup_host(address.clone()).map(|found| found.map(Iterator::collect));
-            let tcp = connect(caller.lane, resolve).await.map_err(|error| error.to_string())?;
+            let tcp = connect(caller.lane, resolve, hellos).await.map_err(|error| error.to_string())?;
             tcp.set_nodelay(true).map_err(|error| error.to_string())?;
             // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
             let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
@@ -41,16 +44,24 @@ impl Dialer for TlsDialer {
 
 /// Follows a name that moves. Packets to a pod that is gone are dropped silently, so a dial to it would last until its time is up, and hold
 /// up all calls on its lane to the pod that has the name by then.
-async fn connect<F>(lane: Lane, resolve: impl Fn() -> F) -> io::Result<TcpStream>
+///
+/// A lookup can hang as well: a name without a record is passed to the upstream resolver. So each of `hellos`, which show that the member
+/// is back, starts a lookup beside it. A new primary always says hello, since it opens the lane of the log.
+async fn connect<F>(lane: Lane, resolve: impl Fn() -> F, hellos: impl Stream<Item = ()>) -> io::Result<TcpStream>
 where
     F: Future<Output = io::Result<Vec<SocketAddr>>>,
 {
-    let mut addresses = resolve().await?;
+    let repeated = stream::repeat(RESOLVE_AGAIN).then(tokio::time::sleep).then(|()| resolve());
+    let extra = hellos
+        .take(MOST_EXTRA_LOOKUPS)
+        .map(|()| resolve())
+        .buffer_unordered(MOST_EXTRA_LOOKUPS);
+    let mut answers = pin!(stream::select(stream::once(resolve()).chain(repeated), extra).fuse());
+    let mut addresses = answers.select_next_some().await?;
     loop {
         let moved = async {
             loop {
-                tokio::time::sleep(RESOLVE_AGAIN).await;
-                let mut found = resolve().await.unwrap_or_default();
+                let mut found = answers.select_next_some().await.unwrap_or_default();
                 found.retain(|address| !addresses.contains(address));
                 if !found.is_empty() {
                     return found;
@@ -70,7 +81,10 @@ where
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::RefCell, future::ready};
+    use std::{
+        cell::{Cell, RefCell},
+        future::{pending, ready},
+    };
 
     use tokio::net::{TcpListener, TcpSocket};
 
@@ -87,7 +101,34 @@ mod tests {
 
         let answers = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
         let resolve = || ready(answers.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
-        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve)).await;
+        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::pending())).await;
         assert_eq!(connected.expect("it waits for the old address").unwrap().peer_addr().unwrap(), new);
+    }
+
+    #[tokio::test]
+    async fn a_hello_gets_a_dial_past_lookups_that_hang() {
+        let listening = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listening.local_addr().unwrap();
+        let answers = RefCell::new([pending().boxed(), pending().boxed(), ready(Ok(vec![address])).boxed()].into_iter());
+        let resolve = || answers.borrow_mut().next().unwrap_or_else(|| pending().boxed());
+        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::iter([(); 2]))).await;
+        assert_eq!(
+            connected.expect("it waits for the first lookup").unwrap().peer_addr().unwrap(),
+            address
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lookups_that_hang_do_not_pile_up() {
+        for (hellos, expected) in [(0, 1), (100, 1 + MOST_EXTRA_LOOKUPS)] {
+            let lookups = Cell::new(0);
+            let resolve = || {
+                lookups.set(lookups.get() + 1);
+                pending()
+            };
+            let dial = connect(Lane::Calls, resolve, stream::repeat(()).take(hellos));
+            tokio::time::timeout(Duration::from_secs(20), dial).await.unwrap_err();
+            assert_eq!(lookups.get(), expected);
+        }
     }
 }

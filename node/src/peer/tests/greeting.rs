@@ -1,5 +1,6 @@
 //! Hellos.
 
+use futures::{FutureExt, StreamExt};
 use prost::Message as _;
 
 use super::*;
@@ -155,4 +156,16 @@ fn a_refusal_is_told_once_per_member_until_it_changes() {
         judged(Hello { sender, ..hello_of(3, 3) });
     }
     assert_eq!((greeter.levels_of(1), greeter.levels_of(999)), (None, Some(levels(7))));
+}
+
+#[test]
+fn a_dial_hears_the_later_hellos_of_its_member_alone() {
+    let greeter = Greeter::new(hello_of(3, 3));
+    let hear = |sender| greeter.remember(Hello { sender, ..hello_of(3, 3) }, None);
+    hear(OTHER);
+    let mut hellos = greeter.hellos_of(OTHER).boxed();
+    hear(OTHER + 1);
+    assert_eq!(hellos.next().now_or_never(), None);
+    hear(OTHER);
+    assert_eq!(hellos.next().now_or_never(), Some(Some(())));
 }

@@ -1,11 +1,14 @@
 //! Connections to other members as they are in production: TCP, with mutual TLS on it. In: an address. Out: an authenticated connection.
 //! Absent: when to dial (`link`).
 
-use std::{io, net::SocketAddr, pin::pin, time::Duration};
+use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream};
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::{
+    net::{TcpStream, lookup_host},
+    sync::Semaphore,
+};
 use tokio_rustls::TlsConnector;
 
 use super::{
@@ -14,20 +17,32 @@ use super::{
 };
 use crate::tls::TlsDirectory;
 
-/// While an address does not answer, its name is resolved again this often: one lookup at a time, 20 at most in the 2 s of a dial.
+/// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
-/// How many hellos of a member start a lookup, in one dial: as many as there are lanes. A lookup holds a blocking thread until it ends.
+/// How many hellos of a member start a lookup, in one dial: as many as there are lanes.
 const MOST_EXTRA_LOOKUPS: usize = 4;
+/// Lookups of all dials together. Each holds one of Raft's 64 blocking threads, and the log needs some too.
+const MOST_LOOKUPS: usize = 48;
 
 /// Dials with the certificates of a directory, as they are at that moment.
-pub(super) struct TlsDialer(pub(super) TlsDirectory);
+pub(super) struct TlsDialer {
+    tls: TlsDirectory,
+    lookups: Arc<Semaphore>,
+}
+
+impl TlsDialer {
+    pub(super) fn new(tls: TlsDirectory) -> Self {
+        let lookups = Arc::new(Semaphore::new(MOST_LOOKUPS));
+        TlsDialer { tls, lookups }
+    }
+}
 
 impl Dialer for TlsDialer {
     fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
-        let tls = self.0.client();
+        let (tls, lookups) = (self.tls.client(), Arc::clone(&self.lookups));
         let hellos = caller.piggyback.greeter.hellos_of(caller.ends.target);
         async move {
-            let resolve = || lookup_host(address.clone()).map(|found| found.map(Iterator::collect));
+            let resolve = || counted(&lookups, lookup_host(address.clone()).map(|found| found.map(Iterator::collect)));
             let tcp = connect(caller.lane, resolve, hellos).await.map_err(|error| error.to_string())?;
             tcp.set_nodelay(true).map_err(|error| error.to_string())?;
             // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
@@ -42,25 +57,32 @@ impl Dialer for TlsDialer {
     }
 }
 
+/// Runs `lookup` once there is room. The system's resolver cannot be interrupted, so it counts until it ends, also after its dial.
+async fn counted<T: Send + 'static>(room: &Arc<Semaphore>, lookup: impl Future<Output = io::Result<T>> + Send + 'static) -> io::Result<T> {
+    let permit = Arc::clone(room).acquire_owned().await.map_err(io::Error::other)?;
+    tokio::spawn(lookup.inspect(move |_| drop(permit))).await?
+}
+
 /// Follows a name that moves. Packets to a pod that is gone are dropped silently, so a dial to it would last until its time is up, and hold
 /// up all calls on its lane to the pod that has the name by then.
 ///
 /// A lookup can hang as well: a name without a record is passed to the upstream resolver. So each of `hellos`, which show that the member
-/// is back, starts a lookup beside it. A new primary always says hello, since it opens the lane of the log.
+/// is back, starts a lookup beside it. A restarted member says hello at the latest when it becomes primary.
 async fn connect<F>(lane: Lane, resolve: impl Fn() -> F, hellos: impl Stream<Item = ()>) -> io::Result<TcpStream>
 where
     F: Future<Output = io::Result<Vec<SocketAddr>>>,
 {
-    let repeated = stream::repeat(RESOLVE_AGAIN).then(tokio::time::sleep).then(|()| resolve());
+    let repeated = stream::repeat(()).then(|()| resolve());
     let extra = hellos
         .take(MOST_EXTRA_LOOKUPS)
         .map(|()| resolve())
         .buffer_unordered(MOST_EXTRA_LOOKUPS);
-    let mut answers = pin!(stream::select(stream::once(resolve()).chain(repeated), extra).fuse());
+    let mut answers = pin!(stream::select(repeated, extra).fuse());
     let mut addresses = answers.select_next_some().await?;
     loop {
         let moved = async {
             loop {
+                tokio::time::sleep(RESOLVE_AGAIN).await;
                 let mut found = answers.select_next_some().await.unwrap_or_default();
                 found.retain(|address| !addresses.contains(address));
                 if !found.is_empty() {
@@ -116,6 +138,16 @@ mod tests {
             connected.expect("it waits for the first lookup").unwrap().peer_addr().unwrap(),
             address
         );
+    }
+
+    #[tokio::test]
+    async fn a_lookup_counts_until_it_ends_also_without_its_dial() {
+        let room = Arc::new(Semaphore::new(1));
+        let (end, ended) = tokio::sync::oneshot::channel::<()>();
+        assert!(counted(&room, ended.map(Ok)).now_or_never().is_none());
+        assert_eq!(room.available_permits(), 0);
+        drop(end);
+        counted(&room, ready(Ok(()))).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]

@@ -100,7 +100,7 @@ impl Transport {
         let own = Arc::new(Own::new(settings));
         let task = runtime::spawn(listener::run(listener, tls.clone(), Arc::clone(&own)));
         let port = Port {
-            dialer: Box::new(TlsDialer(tls)),
+            dialer: Box::new(TlsDialer::new(tls)),
             local,
             listener: task.abort_handle(),
             listening: Mutex::new(Some(task)),

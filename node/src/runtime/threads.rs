@@ -25,7 +25,7 @@ const RAFT_WORKERS: usize = 1;
 const MEMBER_WORKERS: usize = 1;
 
 /// Raft's threads for calls that block: one log read and one snapshot step for each of at most seven members, a scrub, and bodies that are packed.
-/// Those of tenants are bounded by their lanes (`app::blocking`).
+/// DNS lookups take 48 at most (`peer::tls_dialer`). Those of tenants are bounded by their lanes (`app::blocking`).
 const RAFT_BLOCKING: usize = 64;
 
 /// A disk that hangs must not keep a failed member from ending.

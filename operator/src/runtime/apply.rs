@@ -13,7 +13,7 @@ use kube::{
 };
 use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{applied::Name, context::Context, quantity};
 use crate::error::{Error, Kind};
@@ -24,6 +24,9 @@ const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
 /// The version that no stored object has. An apply that names it creates an object, and conflicts with one that is there. A POST would do
 /// that too, but leave the fields to another manager, from which no later apply could take one away.
 const ABSENT: &str = "1";
+
+/// Fields whose meaning changes by anything that is added: a selector with one more label may select nothing. An apply replaces each whole.
+const EXACT: [&str; 4] = ["selector", "podSelector", "ingress", "egress"];
 
 /// A kind of objects that the operator writes.
 pub trait Object: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned {}
@@ -54,9 +57,19 @@ pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: imp
     }
 }
 
-async fn write<K: Object>(context: &Context, Change { key, hash, annotated }: Change) -> Result<(), Error> {
+async fn write<K: Object>(context: &Context, change: Change) -> Result<(), Error> {
+    let Change {
+        key,
+        hash,
+        first,
+        annotated,
+    } = change;
     let (kind, namespace, name) = &key;
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
+    if let Some(first) = first {
+        let patched = api.patch_metadata(name, &PatchParams::apply(MANAGER), &Patch::Merge(first)).await;
+        patched.map_err(Error::kubernetes(format!("put back {kind} {namespace}/{name}")))?;
+    }
     // Forced: in an object that is ours, another manager's edit of a field that we set does not last.
     let parameters = PatchParams::apply(MANAGER).force();
     let stored = api
@@ -90,6 +103,8 @@ fn hash_of(desired: &Value) -> String {
 struct Change {
     key: Name,
     hash: String,
+    /// A merge patch that has to come before the apply.
+    first: Option<Value>,
     annotated: Value,
 }
 
@@ -121,6 +136,7 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
         Some(live) => ("uid", live.uid()),
         None => ("resourceVersion", Some(ABSENT.to_owned())),
     };
+    let mut first = None;
     if let Some(live) = live {
         if !is_ours(live.meta(), desired.meta()) && !was_left(live.meta(), desired.meta()) {
             return Err(match last_owner(live.meta(), desired.meta()) {
@@ -128,15 +144,46 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
                 None => Error::NotOwned { kind, name },
             });
         }
-        if covers(&to_value(&live, &what)?, &annotated) {
+        let stored = to_value(&live, &what)?;
+        if covers(&stored, &annotated) {
             context.applied.record(key, hash, live.resource_version());
             return Ok(None);
         }
+        first = clear_the_way(&stored, &annotated);
     }
     if let Some(Value::Object(metadata)) = annotated.get_mut("metadata") {
         metadata.entry(precondition.0).or_insert(precondition.1.into());
     }
-    Ok(Some(Change { key, hash, annotated }))
+    Ok(Some(Change {
+        key,
+        hash,
+        first,
+        annotated,
+    }))
+}
+
+/// A merge patch for what an apply cannot put right, because it leaves what others have added and the result would be refused: a Service's
+/// port of our name under another number, or a budget's `minAvailable` beside our `maxUnavailable`.
+fn clear_the_way(live: &Value, desired: &Value) -> Option<Value> {
+    let (stored, wanted) = (live.get("spec")?, desired.get("spec")?);
+    // The chart's admission policies let no write through that leaves an object without its labels and its selector.
+    let metadata = json!({ "uid": live.pointer("/metadata/uid"), "labels": desired.pointer("/metadata/labels") });
+    let selector = wanted.get("selector")?;
+    let spec = match (stored.get("minAvailable"), wanted.get("maxUnavailable")) {
+        (Some(_), Some(most)) => json!({ "selector": selector, "minAvailable": null, "maxUnavailable": most }),
+        _ => json!({ "selector": selector, "ports": ports_put_back(stored.get("ports")?.as_array()?, wanted.get("ports")?.as_array()?)? }),
+    };
+    Some(json!({ "metadata": metadata, "spec": spec }))
+}
+
+/// Our ports and those that others added; none unless one of ours has another number or protocol. The API server keeps each name's `nodePort`.
+fn ports_put_back<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a Value>> {
+    let same = |field: &str, one: &Value, other: &Value| one.get(field) == other.get(field);
+    let has_place = |port: &Value, own: &Value| same("port", port, own) && same("protocol", port, own);
+    let is_moved = |port: &Value| desired.iter().any(|own| same("name", port, own) && !has_place(port, own));
+    let is_added = |port: &&Value| !desired.iter().any(|own| same("name", port, own) || has_place(port, own));
+    let ports = desired.iter().chain(live.iter().filter(is_added));
+    live.iter().any(is_moved).then(|| ports.collect())
 }
 
 /// A reference that makes `owner` the controller of an object.
@@ -195,6 +242,7 @@ fn covers(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
             Some(live) if matches!(key.as_str(), "requests" | "limits" | "sizeLimit") && covers_quantities(live, desired) => true,
+            Some(live) if EXACT.contains(&key.as_str()) && has_more(live, desired) => false,
             Some(live) => covers(live, desired),
             None => is_empty(desired),
         }),
@@ -202,6 +250,17 @@ fn covers(live: &Value, desired: &Value) -> bool {
             live.len() == desired.len() && live.iter().zip(desired).all(|(live, desired)| covers(live, desired))
         }
         _ => live == desired,
+    }
+}
+
+/// Whether `live` has a field, at any depth, that `desired` lacks.
+fn has_more(live: &Value, desired: &Value) -> bool {
+    match (live, desired) {
+        (Value::Object(live), _) => live
+            .iter()
+            .any(|(key, live)| desired.get(key).is_none_or(|desired| has_more(live, desired))),
+        (Value::Array(live), Value::Array(desired)) => live.iter().zip(desired).any(|(live, desired)| has_more(live, desired)),
+        _ => false,
     }
 }
 
@@ -226,8 +285,6 @@ fn is_empty(value: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -251,6 +308,27 @@ mod tests {
         ] {
             assert!(!covers(&live, &different), "{different}");
         }
+    }
+
+    #[test]
+    fn what_is_added_to_a_selector_or_a_rule_is_a_difference() {
+        assert!(!covers(
+            &json!({ "selector": { "a": "1", "b": "2" } }),
+            &json!({ "selector": { "a": "1" } })
+        ));
+        let rule = |peer| json!({ "ingress": [{ "from": [peer] }] });
+        let own = rule(json!({ "podSelector": { "matchLabels": {} } }));
+        assert!(covers(&rule(json!({ "podSelector": {} })), &own));
+        assert!(!covers(&rule(json!({ "podSelector": {}, "namespaceSelector": {} })), &own));
+    }
+
+    #[test]
+    fn a_moved_port_is_put_back_and_an_added_one_stays() {
+        let port = |name: &str, number: u16| json!({ "name": name, "port": number, "protocol": "TCP" });
+        let (own, added) = ([port("data", 8080)], port("tls", 443));
+        assert_eq!(ports_put_back(&[port("data", 8080), added.clone()], &own), None);
+        let edited = [port("data", 80), added.clone(), port("in-its-place", 8080)];
+        assert_eq!(ports_put_back(&edited, &own), Some(vec![&own[0], &added]));
     }
 
     #[test]

@@ -136,6 +136,9 @@ pub struct MemberStanding {
     pub caught_up: bool,
     /// How long ago the leader heard it, milliseconds. Only the leader tells, and not of itself.
     pub heard_ms: Option<u64>,
+    /// How far its clock is ahead of the median of the voters' clocks, milliseconds. Only the leader tells, of voters that it hears.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_skew_ms: Option<i64>,
 }
 
 /// What a change of the members is about.

@@ -86,6 +86,10 @@ impl Reason {
     pub const PAUSED: Self = Self("Paused");
     /// Degraded: a voter is missing or not ready.
     pub const MEMBER_MISSING: Self = Self("MemberMissing");
+    /// Degraded: a member has found its data damaged, and takes no part until it is replaced.
+    pub const QUARANTINED: Self = Self("Quarantined");
+    /// Degraded: a voter's clock has been more than a second from the others' for ten seconds.
+    pub const CLOCK_SKEW: Self = Self("ClockSkew");
     /// Degraded: `maintenance.fencedMembers` keeps a member out of service, or names one that cannot be fenced.
     pub const MEMBER_FENCED: Self = Self("MemberFenced");
     /// Degraded: a member did not come up on a new pod template, or the new image cannot read the data. No other member is restarted.
@@ -102,7 +106,7 @@ impl Reason {
     pub const STORAGE_LOW: Self = Self("StorageLow");
     /// Degraded: a member's volume claim is being deleted, has lost its volume, or is bound to a node that is gone.
     pub const VOLUME_LOST: Self = Self("VolumeLost");
-    /// Degraded: volumes of this name belong to other clusters, or to several.
+    /// Degraded: volumes of this name belong to other clusters or to several, or a member's claim has lost its labels.
     pub const FOREIGN_VOLUMES: Self = Self("ForeignVolumes");
     /// Degraded: members and status do not agree on whether the group was formed.
     pub const FORMATION_LOST: Self = Self("FormationLost");
@@ -188,8 +192,14 @@ const SUSPENDED: &[Reason] = &[
     Reason::CLUSTER_HIBERNATED,
     Reason::CLUSTER_PAUSED,
 ];
-/// The reasons of Ready that an autoscaler, a registry or a node that returns may take away. They stall after the progress deadline.
-const MAY_PASS: &[Reason] = &[Reason::POD_BLOCKED, Reason::QUORUM_LOST, Reason::STORAGE_LOW];
+/// The reasons of Ready that time may take away: an autoscaler, a registry, a node that returns. They stall after the progress deadline.
+const MAY_PASS: &[Reason] = &[
+    Reason::CLOCK_SKEW,
+    Reason::POD_BLOCKED,
+    Reason::QUARANTINED,
+    Reason::QUORUM_LOST,
+    Reason::STORAGE_LOW,
+];
 /// As a Deployment's by default.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 

@@ -106,7 +106,12 @@ impl ClusterNames {
 
     /// The volume claim of a pod, made from the claim template [`Self::claim_template`].
     pub fn claim(&self, shard: u32, ordinal: u32) -> String {
-        format!("{}-{}", Self::claim_template(), self.pod(shard, ordinal))
+        Self::claim_of(&self.pod(shard, ordinal))
+    }
+
+    /// The volume claim of the pod of this name.
+    pub fn claim_of(pod: &str) -> String {
+        format!("{}-{pod}", Self::claim_template())
     }
 
     /// The claim template of every StatefulSet.

@@ -43,7 +43,7 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     println!("a node drained under load: {report:?}");
     report.assert_sound();
 
-    // Kubernetes takes 40 to 60 s to remove the pods of a deleted node. What is written at full speed for so long takes minutes to read back.
+    // What is written at full speed during a replacement takes minutes to read back.
     namespace.set_rate("acme", 200)?;
     let mut load = probe.load(&acme, "loss", 4, UNTIL_ENDED)?;
     lose(&namespace)?;
@@ -113,7 +113,7 @@ fn lose(namespace: &Namespace) -> Result<()> {
     let begun = Instant::now();
     kubectl::run(&["delete", "node", &node])?;
     namespace.await_condition(CLUSTER, "Degraded", "True")?;
-    wait::until_true("Kubernetes removes the pod", PATIENCE, || {
+    wait::until_true("the pod is removed", PATIENCE, || {
         Ok(namespace.pod_field(&primary, ".spec.nodeName")? != node)
     })?;
     let removed = begun.elapsed();
@@ -125,6 +125,11 @@ fn lose(namespace: &Namespace) -> Result<()> {
     println!(
         "node lost: its pod was removed after {removed:.1?}, full redundancy after {:.1?}",
         begun.elapsed()
+    );
+    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=NodeGone"])?;
+    assert!(
+        told.contains(&primary),
+        "the operator has waited for Kubernetes to remove the pod: {told}"
     );
     for (pod, id) in before.iter().filter(|(pod, _)| **pod != primary) {
         assert_eq!(after.get(pod), Some(id), "{pod} is who it was");

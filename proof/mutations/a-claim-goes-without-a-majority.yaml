@@ -1,7 +1,7 @@
 proves: a lost claim is deleted only while a majority has the data
 file: operator/src/cluster/plan/volumes/loss.rs
 find: |2-
-  pod) * 2 <=
+  pod) * 2 >
 replace: |2-
-  pod) * 3 <=
+  pod) * 3 >
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_lost_claim_goes_only]

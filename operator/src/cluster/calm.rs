@@ -14,7 +14,10 @@ use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::conditions::{ConditionType, holds};
 
 use super::{
-    observe::members::{ask, primary},
+    observe::{
+        clocks::is_skewed,
+        members::{ask, primary},
+    },
     plan::Step,
     shards::Look,
 };
@@ -42,10 +45,12 @@ impl Calm {
         let mut primaries = Vec::with_capacity(looks.len());
         for Look { observed, status, outcome } in looks {
             let is = |type_| holds(&status.conditions, type_, observed.cluster.metadata.generation);
-            let are_ready = observed
-                .members
-                .iter()
-                .all(|member| member.report.as_ref().is_some_and(|report| report.ready));
+            let are_ready = observed.members.iter().all(|member| {
+                member
+                    .report
+                    .as_ref()
+                    .is_some_and(|report| report.ready && !report.members.iter().any(is_skewed))
+            });
             let is_converged = outcome.step == Some(Step::Converged)
                 && outcome.trouble.is_none()
                 && status.trust.as_ref().is_none_or(|trust| trust.rotation.is_none());
@@ -85,7 +90,7 @@ impl Primary {
 
 /// Names what may move with traffic, so that a field which is added to the report counts as news.
 fn is_same(before: &MemberReport, now: MemberReport) -> bool {
-    let place = |member: &MemberStanding| (member.id, member.voter, member.caught_up);
+    let place = |member: &MemberStanding| (member.id, member.voter, member.caught_up, is_skewed(member));
     let are_heard = now
         .members
         .iter()
@@ -117,12 +122,15 @@ mod tests {
             "clusterId": "c", "shard": 0, "id": "1", "name": "p0", "version": "1", "format": 1, "state": "Member", "role": "Primary",
             "ready": true, "term": 2, "appliedRevision": 5, "supportedLevels": { "lowest": 1, "highest": 4 }, "levelHeldBy": [],
             "storageUsed": 9, "tenants": 1, "disk": { "size": 1_000, "room": 900 },
-            "members": [{ "id": "2", "name": "p1", "peer": "p1:1", "voter": true, "role": "Follower", "caughtUp": true, "heardMs": 10 }],
+            "members": [{ "id": "2", "name": "p1", "peer": "p1:1", "voter": true, "role": "Follower", "caughtUp": true, "heardMs": 10,
+                "clockSkewMs": 0 }],
         });
         let before = serde_json::from_value(report.clone()).unwrap();
         for (field, value, same) in [
             ("/appliedRevision", json!(900), true),
             ("/members/0/heardMs", json!(200), true),
+            ("/members/0/clockSkewMs", json!(-20), true),
+            ("/members/0/clockSkewMs", json!(-2_000), false),
             ("/disk/room", json!(895), true),
             ("/disk/room", json!(880), false),
             ("/members/0/heardMs", json!(5_000), false),

@@ -160,7 +160,7 @@ async fn initialize(
         .iter()
         .filter(|claim| {
             let name = claim.name_any();
-            let mounts = |founder: &Founder| name == format!("{}-{}", ClusterNames::claim_template(), founder.pod);
+            let mounts = |founder: &Founder| name == ClusterNames::claim_of(&founder.pod);
             founders.iter().any(mounts)
         })
         .cloned()

@@ -85,6 +85,7 @@ pub(super) fn pod(spec_hash: &str) -> SeenPod {
         version: Some("1".to_owned()),
         created: None,
         deleting: false,
+        force_deleted: false,
         state: PodState::Running,
         never_ready: false,
         never_ran: false,
@@ -135,6 +136,7 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
                 lag_bytes: (role == Role::Primary).then_some(0),
                 caught_up: role == Role::Primary,
                 heard_ms: None,
+                clock_skew_ms: None,
             })
             .collect(),
         change: None,

@@ -12,7 +12,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus};
 use super::{
     apply::{options::Checked, secrets::FromVolumes},
     execute::{refusals::Refusals, settings::Known, trust},
-    observe::{Observed, claims_to_come::ClaimsRead, nodes::Remembered, obstacles::Watched, seen_set::SeenSet},
+    observe::{Observed, claims_to_come::ClaimsRead, clocks::SkewedClocks, nodes::Remembered, obstacles::Watched, seen_set::SeenSet},
     outcome::{GRACE, Outcome},
     shard::narrow,
     status::write::{Written, current},
@@ -43,6 +43,7 @@ pub struct Notes {
     /// What is known of pods that do not run.
     pub watched: Watched,
     pub volumes: Remembered,
+    pub clocks: SkewedClocks,
     /// The settings put last, and the revision they took.
     pub settings: Known,
     pub refusals: Refusals,

@@ -5,10 +5,13 @@
 
 pub mod claims;
 pub mod claims_to_come;
+pub mod clocks;
 pub mod fenced;
 pub mod fetch;
 pub mod hibernation;
+mod labels;
 pub mod members;
+pub mod missing_nodes;
 pub mod nodes;
 pub mod obstacles;
 pub mod pod_state;
@@ -108,10 +111,14 @@ impl Observed {
 pub struct Surroundings {
     /// The pods whose node is cordoned.
     pub cordoned: Vec<String>,
+    /// The pods that do not answer and whose node is gone, and that node.
+    pub nodeless: BTreeMap<String, String>,
     /// The pods that cannot be scheduled because their volume is local to a node that is gone, and that node.
     pub stranded: BTreeMap<String, String>,
     /// The pods that cannot be scheduled because their claim does not exist.
     pub unclaimed: Vec<String>,
+    /// For each claim that has lost its labels, the command that puts them back.
+    pub relabel: Vec<String>,
     /// Whether leadership was moved off a cordoned node a moment ago.
     pub handed_over_lately: bool,
     /// Whether a resize failed a moment ago.
@@ -190,6 +197,8 @@ pub struct SeenPod {
     pub created: Option<Timestamp>,
     /// Whether it is on its way out.
     pub deleting: bool,
+    /// Whether it was deleted by force, so that only a finalizer keeps it.
+    pub force_deleted: bool,
     /// How far it has come.
     pub state: PodState,
     /// Whether it has never been ready.

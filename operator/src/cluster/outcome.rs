@@ -28,6 +28,8 @@ pub struct Outcome {
     pub differs: Vec<String>,
     /// What keeps pods from running.
     pub obstacles: Vec<Obstacle>,
+    /// The pods whose clock stays wrong.
+    pub skewed: Vec<String>,
     /// For how long every pass has met trouble of the kind that is not merely waited for.
     pub troubled_for: Duration,
     /// Whether the group was formed a moment ago.

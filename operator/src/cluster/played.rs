@@ -62,6 +62,8 @@ pub struct World {
     cordoned: BTreeSet<u32>,
     /// Before this, leadership is not moved off a cordoned node again.
     next_handover: Timestamp,
+    /// The ordinals whose pod is still on a node that is gone, and since when that is gone.
+    nodeless: BTreeMap<u32, Timestamp>,
     /// The ordinals whose claim is local to a node that is gone.
     stranded: BTreeSet<u32>,
     /// Where a pod of this image gets stuck, if it does.
@@ -144,6 +146,7 @@ impl World {
             down: BTreeSet::new(),
             cordoned: BTreeSet::new(),
             next_handover: now,
+            nodeless: BTreeMap::new(),
             stranded: BTreeSet::new(),
             fate: |_| None,
             serial: 0,
@@ -217,7 +220,7 @@ impl World {
 
     /// The data directory of a pod whose process answers.
     fn answering(&self, ordinal: u32) -> Option<&Disk> {
-        let pod = self.pods.get(&ordinal)?;
+        let pod = self.pods.get(&ordinal).filter(|_| !self.nodeless.contains_key(&ordinal))?;
         let works = pod.image.as_deref().and_then(self.fate).is_none() && !self.down.contains(&pod.uid);
         self.disks
             .get(&ordinal)

@@ -27,7 +27,7 @@ use super::{
     notes::Notes,
     observe::{
         Heard, Observed,
-        members::{all_silent, primary, version},
+        members::{all_silent, named, primary, version},
         obstacles,
         pods::running_image,
         volumes::Volumes,
@@ -122,6 +122,9 @@ pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Ou
     }
     outcome.is_just_formed = notes.formed.is_some_and(|at| at.elapsed() < FIRST_PROBES);
     outcome.troubled_for = notes.note_trouble(outcome);
+    outcome.skewed = notes
+        .clocks
+        .note(named(observed).unwrap_or_default(), &observed.status, Instant::now());
     let wanted = outcome.validated.as_ref().map_or(observed.size, |validated| validated.members);
     outcome.obstacles = obstacles::look(context, observed, wanted, &mut notes.watched).await;
 

@@ -201,6 +201,11 @@ impl Caches {
             .map_or_else(Vec::new, |stores| stores.claims.of_cluster(cluster))
     }
 
+    /// Whether the operator has the right to see nodes.
+    pub fn sees_nodes(&self) -> bool {
+        self.scopes.iter().any(|stores| stores.scope == Scope::All)
+    }
+
     /// Whether a node is cordoned; false where the operator may not see nodes.
     pub fn is_cordoned(&self, node: &str) -> bool {
         self.scopes.iter().any(|stores| stores.cordoned.has(node))

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     expected::converged,
     fleet::{Fleet, Route},
-    objects::{ACCOUNT, BUDGET, CLAIM, CONFIG_MAP, Json, Kind, POD, POLICY, SECRET, SERVICE, SET},
+    objects::{ACCOUNT, BUDGET, CLAIM, CLUSTER, CONFIG_MAP, Json, Kind, POD, POLICY, SECRET, SERVICE, SET},
     run::Run,
     world::site::Site,
 };
@@ -78,6 +78,23 @@ async fn what_is_deleted_or_changed_by_hand_is_put_back() -> Result<()> {
         ),
         (BUDGET, "prod", json!({ "spec": { "maxUnavailable": 3 } })),
         (POLICY, "prod", json!({ "spec": { "ingress": [{}] } })),
+        (SERVICE, "prod", json!({ "spec": { "selector": { "by": "hand" } } })),
+        (
+            BUDGET,
+            "prod",
+            json!({ "spec": { "selector": { "matchLabels": { "by": "hand" } } } }),
+        ),
+        (
+            POLICY,
+            "prod",
+            json!({ "spec": { "podSelector": { "matchLabels": { "by": "hand" } } } }),
+        ),
+        (
+            SERVICE,
+            "prod",
+            json!({ "metadata": { "labels": null }, "spec": { "selector": null, "ports": [{ "name": "data", "port": 80 }] } }),
+        ),
+        (BUDGET, "prod", json!({ "spec": { "maxUnavailable": null, "minAvailable": 1 } })),
         (
             CLAIM,
             "data",
@@ -116,5 +133,36 @@ async fn what_is_deleted_or_changed_by_hand_is_put_back() -> Result<()> {
         .map(|error| format!("{error:#}"))
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
+    Ok(())
+}
+
+/// The operator may not write to an object without its labels, so it says what to put back.
+#[tokio::test]
+async fn a_pod_or_claim_without_its_labels_is_named() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    for (kind, name, words) in [
+        (
+            POD,
+            "prod-s0-1",
+            "kubectl label --overwrite pod prod-s0-1 app.kubernetes.io/instance=prod",
+        ),
+        (
+            CLAIM,
+            "data-prod-s0-1",
+            "kubectl label --overwrite pvc data-prod-s0-1 app.kubernetes.io/instance=prod",
+        ),
+    ] {
+        let labels = run.get(kind, name)?["metadata"]["labels"].clone();
+        run.edit(kind, name, &json!({ "metadata": { "labels": null } })).await?;
+        let is_told = |site: &Site| {
+            site.all(CLUSTER)
+                .any(|cluster| cluster["status"]["conditions"].to_string().contains(words))
+        };
+        run.until_so(words, &is_told).await?;
+        run.edit(kind, name, &json!({ "metadata": { "labels": labels } })).await?;
+        run.until(&converged).await?;
+    }
+    ensure!(run.site.borrow().starts == 3, "a member was restarted");
     Ok(())
 }

@@ -18,6 +18,10 @@ pub(crate) fn standings(core: &Core) -> Vec<MemberStanding> {
     let seen = standing(core);
     let leader = status.leader.map(|leader| leader.id);
     let heard = |id| seen.as_ref()?.others.get(&id)?.heard;
+    let skew = |id| match leader == Some(id) {
+        true => Some(status.clock_skew_ms),
+        false => core.transport.clock().skew_of(id),
+    };
     let standing_of = |member: MemberAddress| MemberStanding {
         role: if leader == Some(member.id) {
             Role::Primary
@@ -30,6 +34,7 @@ pub(crate) fn standings(core: &Core) -> Vec<MemberStanding> {
         lag_bytes: seen.as_ref().map(|seen| seen.behind(member.id).bytes),
         caught_up: seen.as_ref().is_some_and(|seen| check::caught_up(seen, member.id).is_ok()),
         heard_ms: heard(member.id).map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+        clock_skew_ms: seen.as_ref().and_then(|_| skew(member.id)),
         id: member.id,
         name: member.name,
         peer: member.peer,

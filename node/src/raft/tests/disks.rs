@@ -189,6 +189,11 @@ async fn a_leader_whose_clock_is_off_hands_leadership_over_once_to_one_whose_clo
     println!("led by another after {took:?}");
     assert_eq!(next, others[1]);
     assert!(took >= Duration::from_secs(2), "a moment's skew is no reason: {took:?}");
+    let tells_both = |group: &Group| {
+        let skews = group.standings().into_iter().filter_map(|member| member.clock_skew_ms);
+        skews.filter(|skew| skew.abs() > 3_000).count() == 2
+    };
+    fleet.until(next, "telling whose clocks are off", tells_both).await;
     let term = fleet.group(next).status().term;
     fleet.put_many(50).await;
     assert_eq!((fleet.leader().await, fleet.group(next).status().term), (next, term));

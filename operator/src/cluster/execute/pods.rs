@@ -16,13 +16,26 @@ use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 /// [`Error::Kubernetes`]
 pub async fn make_again(context: &Context, namespace: &str, member: &Member, why: &str) -> Result<(), Error> {
     let Some(as_seen) = as_seen(member) else { return Ok(()) };
-    let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
-    match api.delete(pod, &as_seen).await {
-        Ok(_) => {
-            tracing::info!(namespace, pod, why, "a pod is made again");
-            Ok(())
-        }
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+    if delete(context, namespace, &member.pod, &as_seen).await? {
+        tracing::info!(namespace, pod = member.pod, why, "a pod is made again");
+    }
+    Ok(())
+}
+
+/// Removes the pod of a member from the API server without waiting for its kubelet, if it is as it was seen. Returns whether it did.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn force_delete(context: &Context, namespace: &str, member: &Member) -> Result<bool, Error> {
+    let Some(as_seen) = as_seen(member) else { return Ok(false) };
+    delete(context, namespace, &member.pod, &as_seen.grace_period(0)).await
+}
+
+async fn delete(context: &Context, namespace: &str, pod: &str, parameters: &DeleteParams) -> Result<bool, Error> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
+    match api.delete(pod, parameters).await {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
         Err(error) => Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
     }
 }

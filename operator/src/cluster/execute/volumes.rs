@@ -18,11 +18,12 @@ use kvfleet_crds::KvCluster;
 use kvfleet_units::quantity;
 use serde_json::json;
 
-use super::pods::{evict, make_again};
+use super::pods::{evict, force_delete, make_again};
 use crate::{
     cluster::{
         observe::{
             Claim, Member, Observed,
+            missing_nodes::is_missing,
             nodes::{Remembered, lost_node},
             volumes::{ANNOTATION_GROWN_TO, Loss},
         },
@@ -78,6 +79,19 @@ pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Re
         }
         Act::Evict(pod) => evict(context, &namespace, member(observed, pod)?).await,
         Act::DeletePod(pod) => make_again(context, &namespace, member(observed, pod)?, "its volume claim was deleted").await,
+        Act::ForceDelete { pod, node } => {
+            if !is_missing(context, node).await? {
+                return Err(Error::Waits(format!("the node of {pod} is back")));
+            }
+            if force_delete(context, &namespace, member(observed, pod)?).await? {
+                tracing::info!(namespace, "{act}");
+                let cluster = observed.cluster.as_ref();
+                context
+                    .event(cluster, EventType::Warning, "NodeGone", "DeletePod", act.to_string())
+                    .await;
+            }
+            Ok(())
+        }
         Act::HandOver { from, to } => {
             remembered.next_handover = Some(Instant::now() + BETWEEN_HANDOVERS);
             let address = member(observed, from)?.seen.as_ref().and_then(|pod| pod.address);

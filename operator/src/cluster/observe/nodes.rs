@@ -1,21 +1,29 @@
 //! What nodes and PersistentVolumes mean for the members: who is on a cordoned node, and whose volume went with its node.
 //!
-//! In: the pods and claims as seen, and for a pod that cannot be scheduled a few uncached reads. Out: [`Surroundings`]. What cannot be
+//! In: the pods and claims as seen, and a few uncached reads for a pod that cannot be scheduled or whose claim is not seen. Out: [`Surroundings`]. What cannot be
 //! read, for lack of a right or otherwise, is no loss. Absent: nodes that are only not ready: they may come back with their disks.
 
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, PersistentVolume, PersistentVolumeClaim};
 use kube::{Api, ResourceExt, api::ListParams};
-use kvfleet_crds::{cluster::Formation, names::ClusterNames};
+use kvfleet_crds::{
+    cluster::Formation,
+    names::{ClusterNames, LABEL_CLUSTER_ID, labelled},
+};
 
-use super::{Member, Observed, Surroundings, pod_state::PodState};
+use super::{
+    Member, Observed, Surroundings,
+    labels::command_to_restore,
+    missing_nodes::{MissingNodes, is_missing},
+    pod_state::PodState,
+};
 use crate::{
     error::{Error, chain},
     runtime::context::Context,
 };
 
-/// How long the answers about pods that cannot be scheduled are used.
+/// How long the answers about unschedulable pods and unseen claims are used.
 const FRESH: Duration = Duration::from_secs(5);
 const HOSTNAME: &str = "kubernetes.io/hostname";
 /// On a claim: the node for which the scheduler had it provisioned.
@@ -24,8 +32,9 @@ const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// What is remembered between two looks.
 #[derive(Default)]
 pub struct Remembered {
-    /// When it was last asked, the uids of the pods and claims at that time, and the answers.
+    /// When it was last asked, the versions of the pods and the uids of the claims at that time, and the answers.
     asked: Option<(Instant, Vec<Option<String>>, Surroundings)>,
+    missing: MissingNodes,
     /// After a failed resize: when to try again, and the refusal if it was one.
     pub resize: Option<(Instant, Option<String>)>,
     /// The generation of the spec at that failure: an edit is tried at once.
@@ -37,19 +46,19 @@ pub struct Remembered {
 pub async fn look(context: &Context, observed: &Observed, remembered: &mut Remembered) -> Surroundings {
     let now = Instant::now();
     let has_volumes = !observed.cluster.spec.storage.is_in_memory() && observed.formation() == Formation::Formed;
-    let stuck: Vec<&Member> = observed
+    let to_ask: Vec<&Member> = observed
         .members
         .iter()
-        .filter(|member| has_volumes && is_unschedulable(member))
+        .filter(|member| has_volumes && (is_unschedulable(member) || has_hidden_claim(observed, member)))
         .collect();
     let mut found = Surroundings::default();
     let before = remembered.asked.take();
-    if !stuck.is_empty() {
-        let pods = stuck.iter().map(|member| member.seen.as_ref()?.uid.clone());
-        let uids: Vec<_> = pods.chain(observed.claims.iter().map(|claim| claim.uid())).collect();
-        let asked = match before.filter(|(at, known, _)| at.elapsed() < FRESH && *known == uids) {
+    if !to_ask.is_empty() {
+        let pods = to_ask.iter().map(|member| member.seen.as_ref()?.version.clone());
+        let versions: Vec<_> = pods.chain(observed.claims.iter().map(|claim| claim.uid())).collect();
+        let asked = match before.filter(|(at, known, _)| at.elapsed() < FRESH && *known == versions) {
             Some(asked) => asked,
-            None => (now, uids, Box::pin(ask(context, observed, &stuck)).await),
+            None => (now, versions, Box::pin(ask(context, observed, &to_ask)).await),
         };
         found = asked.2.clone();
         remembered.asked = Some(asked);
@@ -62,6 +71,7 @@ pub async fn look(context: &Context, observed: &Observed, remembered: &mut Remem
         node.is_some_and(|node| context.caches.is_cordoned(node))
     };
     Surroundings {
+        nodeless: Box::pin(remembered.missing.look(context, observed)).await,
         cordoned: observed
             .members
             .iter()
@@ -80,21 +90,31 @@ fn is_unschedulable(member: &Member) -> bool {
     pod.is_some_and(|pod| pod.node.is_none() && !pod.deleting && matches!(pod.state, PodState::Blocked(_)))
 }
 
-async fn ask(context: &Context, observed: &Observed, stuck: &[&Member]) -> Surroundings {
+/// A member that answers has a claim, whatever the cache says.
+fn has_hidden_claim(observed: &Observed, member: &Member) -> bool {
+    let name = ClusterNames::claim_of(&member.pod);
+    member.report.is_some() && !observed.claims.iter().any(|claim| claim.name_any() == name)
+}
+
+async fn ask(context: &Context, observed: &Observed, to_ask: &[&Member]) -> Surroundings {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &observed.namespace());
     let mut found = Surroundings::default();
-    for Member { pod, .. } in stuck {
-        let name = format!("{}-{pod}", ClusterNames::claim_template());
+    for member @ Member { pod, .. } in to_ask {
+        let name = ClusterNames::claim_of(pod);
         match observed.claims.iter().find(|claim| claim.name_any() == name) {
             Some(claim) => match lost_node(context, claim).await {
                 Ok(node) => found.stranded.extend(node.map(|node| (pod.clone(), node))),
                 Err(error) => tracing::debug!(pod, error = %chain(&error), "it is not known whether its volume's node exists"),
             },
-            None => {
-                if matches!(claims.get_metadata_opt(&name).await, Ok(None)) {
-                    found.unclaimed.push(pod.clone());
+            None => match claims.get_metadata_opt(&name).await {
+                Ok(None) if is_unschedulable(member) => found.unclaimed.push(pod.clone()),
+                Ok(Some(claim)) if !is_unschedulable(member) => {
+                    let id = observed.status.cluster_id.as_deref().unwrap_or_default();
+                    let wanted = labelled(observed.names().shard_labels(observed.shard), LABEL_CLUSTER_ID, id);
+                    found.relabel.extend(command_to_restore("pvc", &claim, &wanted));
                 }
-            }
+                _ => {}
+            },
         }
     }
     found
@@ -116,14 +136,14 @@ pub async fn lost_node(context: &Context, claim: &PersistentVolumeClaim) -> Resu
     let Some(node) = local_to(&volume, claim.annotations().get(SELECTED_NODE).map(String::as_str)) else {
         return Ok(None);
     };
-    let nodes: Api<Node> = Api::all(context.client.clone());
-    let failed = || Error::kubernetes(format!("read Node {node}"));
-    if nodes.get_metadata_opt(node).await.map_err(failed())?.is_some() {
+    if !is_missing(context, node).await? {
         return Ok(None);
     }
+    let nodes: Api<Node> = Api::all(context.client.clone());
+    let failed = Error::kubernetes(format!("read Node {node}"));
     // A host name need not be the name of its Node. A label's value has at most 63 characters.
-    let labelled = ListParams::default().labels(&format!("{HOSTNAME}={node}"));
-    let is_gone = node.len() > 63 || nodes.list_metadata(&labelled).await.map_err(failed())?.items.is_empty();
+    let by_host = ListParams::default().labels(&format!("{HOSTNAME}={node}"));
+    let is_gone = node.len() > 63 || nodes.list_metadata(&by_host).await.map_err(failed)?.items.is_empty();
     Ok(is_gone.then(|| node.to_owned()))
 }
 

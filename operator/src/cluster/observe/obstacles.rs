@@ -2,15 +2,18 @@
 //!
 //! In: the pods as seen, and, where they do not tell enough, the latest warnings about the StatefulSet, a pod or its claim. Out: an
 //! [`Obstacle`] for each pod that does not run. A cluster whose pods run costs no request; another costs at most one list of [`EVENTS`]
-//! events for its StatefulSet and two for each of its seven pods, every [`PERIOD`]. Absent: any deed.
+//! events for its StatefulSet and two requests for each of its seven pods, every [`PERIOD`]. Absent: any deed.
 
 use std::time::{Duration, Instant};
 
-use k8s_openapi::{api::core::v1::Event, jiff::Timestamp};
+use k8s_openapi::{
+    api::core::v1::{Event, Pod},
+    jiff::Timestamp,
+};
 use kube::{Api, ResourceExt, api::ListParams};
 use kvfleet_crds::names::ClusterNames;
 
-use super::{Member, Observed, pod_state::PodState};
+use super::{Member, Observed, labels::command_to_restore, pod_state::PodState};
 use crate::{error::chain, runtime::context::Context};
 
 /// How long pods may take before it is asked what keeps them: most starts are over by then.
@@ -88,6 +91,7 @@ async fn ask(context: &Context, observed: &Observed, waiting: &[&Member]) -> Vec
     let mut found = Vec::new();
     for member in waiting {
         let why = match member.seen.as_ref().map(|pod| (&pod.state, pod.uid.as_deref())) {
+            None if let Some(why) = unlabelled(context, observed, &member.pod).await => Some(why),
             // Its controller says why it is not made; the same for all.
             None => {
                 if of_set.is_none() {
@@ -99,7 +103,7 @@ async fn ask(context: &Context, observed: &Observed, waiting: &[&Member]) -> Vec
             }
             Some((PodState::Starting, uid)) => warnings("Pod", &member.pod, uid).await,
             Some((PodState::Blocked(why), _)) if why.contains("PersistentVolumeClaim") => {
-                let claim = format!("{}-{}", ClusterNames::claim_template(), member.pod);
+                let claim = ClusterNames::claim_of(&member.pod);
                 let cause = warnings("PersistentVolumeClaim", &claim, None).await;
                 Some(cause.map_or_else(|| why.clone(), |cause| format!("{why}; {claim}: {cause}")))
             }
@@ -112,6 +116,16 @@ async fn ask(context: &Context, observed: &Observed, waiting: &[&Member]) -> Vec
         }));
     }
     found
+}
+
+/// A pod that has lost a label is in no cache, and its name keeps the StatefulSet from making another.
+async fn unlabelled(context: &Context, observed: &Observed, pod: &str) -> Option<String> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
+    let live = api.get_metadata_opt(pod).await.ok()??;
+    let command = command_to_restore("pod", &live, &observed.names().shard_labels(observed.shard))?;
+    Some(format!(
+        "a pod of this name lacks the labels of a member: if it is one, run `{command}`"
+    ))
 }
 
 /// The latest warning about an object.

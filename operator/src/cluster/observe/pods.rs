@@ -28,6 +28,7 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
         version: pod.resource_version(),
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         deleting: pod.metadata.deletion_timestamp.is_some(),
+        force_deleted: pod.metadata.deletion_grace_period_seconds == Some(0),
         state: PodState::of(pod),
         never_ready: never_ready(pod),
         never_ran: never_ran(pod),

@@ -76,6 +76,11 @@ impl Group {
         self.voters().any(|voter| voter.id == id)
     }
 
+    /// Whether the leader hears a member in this pod.
+    pub(super) fn hears(&self, pod: &str) -> bool {
+        self.members.iter().any(|member| member.pod == pod && member.heard)
+    }
+
     /// A leader that has just been elected has heard too few members yet to know who is lost.
     pub(super) fn knows_who_is_there(&self) -> bool {
         self.voters().filter(|voter| voter.heard).count() * 2 > self.voters().count()

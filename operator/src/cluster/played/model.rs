@@ -105,7 +105,7 @@ impl World {
                     ..
                 })]
             );
-            calm = if is_halted || matches!(steps[..], [Step::Converged | Step::Hibernate]) {
+            calm = if self.nodeless.is_empty() && (is_halted || matches!(steps[..], [Step::Converged | Step::Hibernate])) {
                 calm + 1
             } else {
                 0
@@ -156,9 +156,10 @@ impl World {
             .and_modify(|claim| claim.metadata.deletion_timestamp = Some(Time(self.now)));
     }
 
-    /// With its pod and its local volume.
+    /// With its local volume. Its pod stays until Kubernetes or the operator removes it.
     fn lose_node(&mut self, ordinal: u32) {
-        if self.pods.remove(&ordinal).is_some() {
+        if self.pods.get(&ordinal).is_some_and(|pod| pod.node.is_some()) {
+            self.nodeless.entry(ordinal).or_insert(self.now);
             self.wipe(ordinal);
             self.stranded.insert(ordinal);
         }
@@ -265,6 +266,18 @@ fn the_budget_holds_and_the_plan_ends_whatever_happens() {
         .take(20)
         .collect();
     assert!(failed.is_empty(), "seeds {failed:?}");
+}
+
+#[test]
+fn a_lost_node_is_made_up_for_before_kubernetes_removes_its_pod() {
+    for ordinal in 0..3 {
+        let mut world = World::running(3);
+        world.lose_node(ordinal);
+        world.run(2);
+        assert!(!world.told().starts_with("Ready"), "{}", world.summary());
+        world.run(28);
+        assert!(world.told().starts_with("Ready"), "{}", world.summary());
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberStanding
 use kvfleet_crds::cluster::Formation;
 
 use super::{Seat, World};
-use crate::cluster::observe::{Claim, Member, Observed, Surroundings, set};
+use crate::cluster::observe::{Claim, Member, Observed, Surroundings, missing_nodes::GONE_AFTER, set};
 
 impl World {
     pub(super) fn observe(&self) -> Observed {
@@ -55,7 +55,11 @@ impl World {
         };
         for (ordinal, pod) in &self.pods {
             let name = self.pod_name(*ordinal);
-            if self.cordoned.contains(ordinal) && pod.node.is_some() {
+            if let Some(since) = self.nodeless.get(ordinal) {
+                found
+                    .nodeless
+                    .extend((*since + GONE_AFTER <= self.now).then(|| (name, "node".to_owned())));
+            } else if self.cordoned.contains(ordinal) && pod.node.is_some() {
                 found.cordoned.push(name);
             } else if self.stranded.contains(ordinal) && !pod.deleting {
                 match self.claims.contains_key(ordinal) {
@@ -84,6 +88,7 @@ impl World {
             lag: None,
             lag_bytes: None,
             caught_up: self.is_caught_up(seat),
+            clock_skew_ms: None,
             heard_ms: self.is_live(seat).then_some(0),
         };
         let (level, format) = self.versions;

@@ -85,6 +85,7 @@ impl World {
                 }
             }
             Act::Evict(pod) | Act::DeletePod(pod) => self.delete(pod),
+            Act::ForceDelete { pod, .. } => self.remove_pod(self.ordinal(pod)),
             Act::HandOver { to, .. } => {
                 self.leader = self.group.iter().find(|seat| to.contains(&seat.id)).copied();
                 self.next_handover = self.now + BETWEEN_HANDOVERS;

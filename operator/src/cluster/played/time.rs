@@ -8,6 +8,9 @@ use crate::cluster::{
     shard::MOST_PODS,
 };
 
+/// When Kubernetes removes the pods of a node that is gone, at the earliest.
+const POD_COLLECTION: SignedDuration = SignedDuration::from_secs(40);
+
 impl World {
     /// A second passes. Each pod moves on by one state, so that the plan sees all of them.
     pub fn tick(&mut self) {
@@ -33,7 +36,8 @@ impl World {
         self.elect(None);
         for ordinal in 0..MOST_PODS {
             let ready = self.report(ordinal).is_some_and(|report| report.ready);
-            if let Some(pod) = self.pods.get_mut(&ordinal) {
+            // Without a kubelet a pod keeps the status that it had.
+            if let Some(pod) = self.pods.get_mut(&ordinal).filter(|_| !self.nodeless.contains_key(&ordinal)) {
                 pod.ready = ready;
                 pod.never_ready &= !ready;
             }
@@ -48,7 +52,18 @@ impl World {
         self.leader = best.filter(|_| live().count() * 2 > self.voters().count());
     }
 
+    pub(super) fn remove_pod(&mut self, ordinal: u32) {
+        self.pods.remove(&ordinal);
+        self.nodeless.remove(&ordinal);
+    }
+
     fn move_pod(&mut self, ordinal: u32) {
+        if let Some(since) = self.nodeless.get(&ordinal) {
+            if *since + POD_COLLECTION <= self.now {
+                self.remove_pod(ordinal);
+            }
+            return;
+        }
         let is_beyond = self.set.as_ref().is_some_and(|set| ordinal >= set.seen.replicas);
         match self.pods.get_mut(&ordinal) {
             Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
@@ -100,6 +115,7 @@ impl World {
             version: None,
             created: Some(self.now),
             deleting: false,
+            force_deleted: false,
             state,
             never_ready: true,
             never_ran: true,

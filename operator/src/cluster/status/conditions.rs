@@ -41,6 +41,10 @@ pub struct Findings {
     ready_voters: usize,
     /// Voters that are missing or not ready.
     missing: Vec<String>,
+    /// Members whose data is damaged.
+    quarantined: Vec<String>,
+    /// Voters whose clock is wrong.
+    skewed: Vec<String>,
     /// Members that Kubernetes calls ready, or that were not asked, and that were not heard: each with the reason.
     unreachable: Vec<Obstacle>,
     /// Whether any member was heard.
@@ -98,6 +102,12 @@ impl Findings {
         // No member is ready without a leader. Who was missing before the election, still is.
         let elects = was_available.is_some() && !is_true(&observed.status, ConditionType::DEGRADED);
         let is_there = |member: &Member| member.report.as_ref().is_some_and(|report| report.state == MemberState::Member);
+        let is_quarantined = |member: &&Member| {
+            member
+                .report
+                .as_ref()
+                .is_some_and(|report| report.state == MemberState::Quarantined)
+        };
         let is_excused = |member: &Member| observed.restarting.as_ref() == Some(&member.pod) || fenced::takes_part(member);
         let missing = pairs().filter(|(seen, member)| {
             unreachable(seen).is_none()
@@ -128,6 +138,13 @@ impl Findings {
             voters: if voters == 0 { members.len() } else { voters },
             ready_voters: ready_voters.count(),
             missing: missing.map(|(_, member)| member.pod.clone()).collect(),
+            quarantined: observed
+                .members
+                .iter()
+                .filter(is_quarantined)
+                .map(|member| member.pod.clone())
+                .collect(),
+            skewed: outcome.skewed.clone(),
             unreachable: observed.members.iter().filter_map(unreachable).collect(),
             is_any_heard: observed.members.iter().any(heard),
             obstacles: outcome.obstacles.clone(),
@@ -271,15 +288,18 @@ impl Findings {
             return yes(Reason::APPLY_FAILED, not_applied(trouble));
         }
         if let Some(stuck) = &self.stuck {
-            let missing = match self.missing.is_empty() {
-                true => String::new(),
-                false => format!(". Missing or not ready: {}", self.missing.join(", ")),
-            };
-            return yes(Reason::ROLLOUT_STUCK, format!("{stuck}{missing}"));
+            return yes(Reason::ROLLOUT_STUCK, self.with_missing(stuck));
         }
         // A lost volume is why its member is missing; other trouble with volumes is less urgent than a missing member.
         if let Some((Reason::VOLUME_LOST, message)) = &self.volume_trouble {
             return yes(Reason::VOLUME_LOST, message.clone());
+        }
+        if !self.quarantined.is_empty() {
+            let damaged = format!(
+                "the data of {} is damaged, and the log of the pod says how: such a member is replaced when all other voters are well",
+                self.quarantined.join(", ")
+            );
+            return yes(Reason::QUARANTINED, self.with_missing(&damaged));
         }
         let blocked = told(&self.obstacles);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
@@ -309,6 +329,12 @@ impl Findings {
         if let Some(fenced) = &self.fenced {
             return yes(Reason::MEMBER_FENCED, fenced.clone());
         }
+        if !self.skewed.is_empty() {
+            let pods = self.skewed.join(", ");
+            let message =
+                format!("the clock of {pods} is more than 1 s from the median of the voters' clocks: synchronise the nodes' clocks");
+            return yes(Reason::CLOCK_SKEW, message);
+        }
         let message = match self.trouble {
             Some(_) => "no member is missing; what is not applied yet is said by Progressing",
             None => "nothing is wrong",
@@ -317,6 +343,12 @@ impl Findings {
     }
 
     fn ready(&self, available: &Observation, progressing: &Observation, degraded: &Observation) -> Observation {
+        // Degraded gives the same reason whether one member or a majority is missing, so Ready must name the lost quorum.
+        let is_about_members = [Reason::MEMBER_MISSING, Reason::QUARANTINED, Reason::VOLUME_LOST].contains(&degraded.reason);
+        if available.reason == Reason::QUORUM_LOST && is_about_members {
+            let message = format!("{}; {}", degraded.message, available.message);
+            return Observation::new(ConditionType::READY, false, Reason::QUORUM_LOST, message);
+        }
         // A pause may hide a spec that is not carried out: then the members do not run this generation.
         let behind = self.paused.as_ref().is_some_and(|waiting| !waiting.is_empty());
         let hindrances = [
@@ -332,6 +364,13 @@ impl Findings {
             Some((by, _)) => (ConditionStatus::False, by.reason, by),
         };
         Observation::new(ConditionType::READY, status, reason, by.message.clone())
+    }
+
+    fn with_missing(&self, message: &str) -> String {
+        match self.missing.is_empty() {
+            true => message.to_owned(),
+            false => format!("{message}. Missing or not ready: {}", self.missing.join(", ")),
+        }
     }
 
     /// Whether it may be over in a moment, while everything of this generation has been applied before.

@@ -35,7 +35,15 @@ fn between(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<News> {
         reason: reason.to_owned(),
         note,
     };
-    of_shards.map(normal).chain(of_conditions(before, after)).collect()
+    let trust = before.trust.as_ref().zip(after.trust.as_ref());
+    let renewed = trust.filter(|(old, new)| new.certificates_expire_at > old.certificates_expire_at);
+    let renewed = renewed.map(|(_, new)| {
+        (
+            "CertificatesRenewed",
+            format!("the certificates now expire at {}", new.certificates_expire_at.0),
+        )
+    });
+    of_shards.chain(renewed).map(normal).chain(of_conditions(before, after)).collect()
 }
 
 fn of_shard(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, String)> {
@@ -122,9 +130,19 @@ mod tests {
     }
 
     #[test]
+    fn new_certificates_are_told() {
+        let until = |year: u32| -> KvClusterStatus {
+            let trust = json!({"authorityExpiresAt": "2036-01-01T00:00:00Z", "certificatesExpireAt": format!("{year}-01-01T00:00:00Z")});
+            serde_json::from_value(json!({ "trust": trust })).unwrap()
+        };
+        assert_eq!(between(&until(2027), &until(2028))[0].reason, "CertificatesRenewed");
+        assert!(between(&until(2028), &until(2028)).is_empty() && between(&KvClusterStatus::default(), &until(2028)).is_empty());
+    }
+
+    #[test]
     fn each_transition_is_told_once() {
         let ready = "True QuorumAvailable, False Converged, False Healthy, True Ready";
-        let lost = "False QuorumLost, False Converged, True MemberMissing, False MemberMissing";
+        let lost = "False QuorumLost, False Converged, True MemberMissing, False QuorumLost";
         let replacing = "True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing";
         let unknown = "Unknown MembersUnreachable, False Converged, Unknown MembersUnreachable, Unknown MembersUnreachable";
         let mut before = status(ready, "1");

@@ -138,12 +138,36 @@ fn one_lost_member_degrades_and_two_end_the_quorum() {
     look.lose(2);
     look.tells("True QuorumAvailable, False Converged, True MemberMissing, False MemberMissing");
     look.observed.members[1].seen.as_mut().unwrap().ready = false;
-    look.tells("False QuorumLost, False Converged, True MemberMissing, False MemberMissing");
+    look.tells("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
     for report in look.reports() {
         (report.role, report.leader) = (Some(Role::Follower), None);
     }
     assert_eq!(look.status().shards[0].primary, None);
     assert_eq!(look.told()[0], "False QuorumLost");
+}
+
+#[test]
+fn a_quorum_that_stays_lost_stalls() {
+    let mut look = healthy();
+    look.lose(1);
+    look.lose(2);
+    look.observed.status = look.status();
+    assert!(find(&look.observed.status.conditions, ConditionType::RECONCILING).is_some());
+    let later = compose(&look.observed, &look.outcome, true, &Time(now().0 + Duration::from_secs(600)));
+    let stalled = find(&later.conditions, ConditionType::STALLED).unwrap();
+    assert_eq!(stalled.reason, "QuorumLost");
+    assert!(stalled.message.contains("prod-s0-1, prod-s0-2 are missing") && stalled.message.contains("spec.rebuild"));
+}
+
+#[test]
+fn damaged_data_and_a_wrong_clock_are_named() {
+    let mut look = healthy();
+    look.outcome.skewed = vec!["prod-s0-1".to_owned()];
+    look.tells("True QuorumAvailable, False Converged, True ClockSkew, False ClockSkew");
+    let damaged = look.report(2);
+    (damaged.state, damaged.role, damaged.ready) = (MemberState::Quarantined, None, false);
+    look.tells("True QuorumAvailable, False Converged, True Quarantined, False Quarantined");
+    assert!(look.message(ConditionType::READY).starts_with("the data of prod-s0-2 is damaged"));
 }
 
 #[test]
@@ -418,7 +442,7 @@ fn an_election_ends_no_availability_for_some_seconds() {
         assert_eq!(look.observed.status.shards[0].primary.as_deref(), Some("prod-s0-0"));
     }
     look.outcome.unavailable_for = GRACE;
-    look.tells("False QuorumLost, False Converged, True MemberMissing, False MemberMissing");
+    look.tells("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
     assert_eq!(look.status().shards[0].primary, None);
 
     // Who is not there, and who has lost its data, is missing at once, election or not.

@@ -24,6 +24,10 @@ pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
             format!("{}: Progressing says how the replacement goes", lost.join("; ")),
         ));
     }
+    if let Some(command) = volumes.surroundings.relabel.first() {
+        let message = format!("a member's volume claim has lost its labels, so the operator cannot look after it: run `{command}`");
+        return Some((Reason::FOREIGN_VOLUMES, message));
+    }
     let failure = growth::failure(&volumes).map(|why| {
         format!(
             "{why}. Remove that cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, with \

@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command},
     sync::Mutex,
     time::Duration,
@@ -16,6 +16,14 @@ pub struct Operator {
     child: Mutex<Option<Child>>,
 }
 
+/// The program, with this kubeconfig and nothing else of the test's environment.
+pub fn command(kubeconfig: &Path) -> Command {
+    let program = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
+    let mut command = Command::new(program.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN"));
+    command.env_clear().env("KUBECONFIG", kubeconfig);
+    command
+}
+
 impl Operator {
     pub fn new(kubeconfig: PathBuf, log: PathBuf) -> Self {
         Operator {
@@ -27,12 +35,9 @@ impl Operator {
 
     /// Always under the same name, as a container that is restarted: it need not wait for its own Lease.
     pub fn start(&self) {
-        let program = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
-        let program = program.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN");
         let log = || File::options().create(true).append(true).open(&self.log).unwrap();
-        let child = Command::new(&program)
-            .env_clear()
-            .env("KUBECONFIG", &self.kubeconfig)
+        let mut command = command(&self.kubeconfig);
+        let child = command
             .envs(std::env::vars().filter(|(name, _)| name == "KVFLEET_LOG_LEVEL"))
             .envs([
                 ("KVFLEET_NODE_IMAGE", "example.org/kvnode:1.0.0"),
@@ -45,7 +50,7 @@ impl Operator {
             .stdout(log())
             .stderr(log())
             .spawn();
-        *self.child.lock().unwrap() = Some(child.unwrap_or_else(|error| panic!("{program} cannot be started: {error}")));
+        *self.child.lock().unwrap() = Some(child.unwrap_or_else(|error| panic!("{command:?} cannot be started: {error}")));
     }
 
     /// By SIGKILL.

@@ -57,6 +57,7 @@ pub async fn run(rest: Rest, shared: Shared, crash_points: Arc<CrashPoints>, pod
         let is_deleted = changes.borrow_and_update().current(POD, &kubelet.pod).map(Json::is_deleted);
         let result = match is_deleted {
             None => return,
+            Some(_) if kubelet.shared.borrow().cut_off.contains(kubelet.pod.uid()) => return,
             Some(true) => kubelet.remove().await,
             Some(false) => kubelet.sync().await,
         };

@@ -35,6 +35,8 @@ pub struct Site {
     pub processes: BTreeMap<String, Process>,
     /// How many processes were started.
     pub starts: u64,
+    /// The uids of pods whose kubelet has died: their status stays as it is, and no deletion is confirmed.
+    pub cut_off: HashSet<String>,
     /// By shard.
     pub groups: BTreeMap<u64, Group>,
     /// The uids of what the test itself has deleted, or asked to have stopped.

@@ -26,6 +26,8 @@ pub enum Act {
     Evict(String),
     /// A pod that takes no part goes, so that it is made again with a new claim.
     DeletePod(String),
+    /// A pod whose node is gone goes at once: no kubelet is left to confirm its end.
+    ForceDelete { pod: String, node: String },
     /// None yet: for people, what a replacement waits for.
     Wait(String),
     /// The primary hands leadership to one of these members.
@@ -37,7 +39,7 @@ impl Act {
     pub fn reason(&self) -> Reason {
         match self {
             Act::Grow { .. } | Act::AwaitGrowth { .. } | Act::RemakeSet { .. } | Act::AwaitSet { .. } => Reason::RESIZING,
-            Act::DeleteLost { .. } | Act::Evict(_) | Act::DeletePod(_) | Act::Wait(_) => Reason::REPLACING_MEMBER,
+            Act::DeleteLost { .. } | Act::Evict(_) | Act::DeletePod(_) | Act::ForceDelete { .. } | Act::Wait(_) => Reason::REPLACING_MEMBER,
             Act::DeleteRetired { .. } => Reason::SCALING,
             Act::HandOver { .. } => Reason::NODE_CORDONED,
         }
@@ -70,6 +72,7 @@ impl fmt::Display for Act {
                 "deleting the volume claim {claim}: {pod} has left the group, and storage.retention.whenScaled is Delete"
             ),
             Act::Evict(pod) | Act::DeletePod(pod) => write!(formatter, "making {pod} again with a new volume: its claim was deleted"),
+            Act::ForceDelete { pod, node } => write!(formatter, "deleting {pod} by force: its node {node} is gone"),
             Act::Wait(what) => formatter.write_str(what),
             Act::HandOver { from, .. } => write!(formatter, "{from} hands leadership over: its node is cordoned"),
         }

@@ -1,4 +1,4 @@
-//! Volumes that go: those that are lost, and those of members that were scaled away.
+//! Volumes that go: those that are lost, and those of members that were scaled away. So do pods whose node is gone.
 //!
 //! In: [`Evidence`]. Out: an [`Act`], or none. No copy of the data is given up unless a majority of the voters has everything without it.
 //! Absent: the last look before a deletion (`execute::volumes`).
@@ -18,7 +18,18 @@ pub fn next(evidence: &Evidence) -> Option<Act> {
     if let Some(pod) = evidence.volumes.surroundings.unclaimed.first() {
         return Some(Act::DeletePod(pod.clone()));
     }
-    replacements(evidence).find(|act| !act.is_idle())
+    nodeless(evidence).or_else(|| replacements(evidence).find(|act| !act.is_idle()))
+}
+
+/// Does early what Kubernetes would do later, where nothing can be lost by it: the primary misses the member too, and a majority has the data.
+fn nodeless(evidence: &Evidence) -> Option<Act> {
+    let group = evidence.group.as_ref()?;
+    let may_go = |pod: &String| !group.hears(pod) && !evidence.fenced.contains(pod) && has_majority_without(evidence, group, pod);
+    let (pod, node) = evidence.volumes.surroundings.nodeless.iter().find(|(pod, _)| may_go(pod))?;
+    Some(Act::ForceDelete {
+        pod: pod.clone(),
+        node: node.clone(),
+    })
 }
 
 /// What a replacement waits for. No restart may pass it: a deleted claim goes as soon as its pod does.
@@ -63,11 +74,10 @@ fn replacement(evidence: &Evidence, volume: &Volume, loss: &Loss) -> Act {
             "{pod} has the only copy of the data, and loses it when its pod stops: set spec.replicas to 3, and it is replaced safely"
         ));
     }
-    if copies_without(evidence, group, pod) * 2 <= group.voters().count() {
+    if !has_majority_without(evidence, group, pod) {
         return Act::Wait(format!("{pod} keeps its volume claim until a majority has all data without it"));
     }
-    let serves =
-        group.members.iter().any(|member| member.pod == *pod && member.heard) || place.is_some_and(|place| place.is(|run| run.ready));
+    let serves = group.hears(pod) || place.is_some_and(|place| place.is(|run| run.ready));
     // A fenced member is kept for a person to look at, even when it is down.
     let is_guarded = serves || evidence.fenced.contains(pod);
     if is_guarded && let Err(blocked) = Budget::of(evidence).may_lose(pod) {
@@ -81,6 +91,10 @@ fn replacement(evidence: &Evidence, volume: &Volume, loss: &Loss) -> Act {
             loss: loss.clone(),
         },
     }
+}
+
+fn has_majority_without(evidence: &Evidence, group: &Group, pod: &str) -> bool {
+    copies_without(evidence, group, pod) * 2 > group.voters().count()
 }
 
 /// How many voters in other pods are caught up. Each must say so too: the leader's word may be two seconds old.

@@ -203,6 +203,25 @@ fn a_lost_claim_goes_only_while_a_majority_has_the_data() {
 }
 
 #[test]
+fn a_pod_without_a_node_goes_by_force_only_where_nothing_rests_on_it() {
+    let mut seen = well(3);
+    stop(&mut seen, 2);
+    seen.volumes.surroundings.nodeless = [("p2".to_owned(), "n".to_owned())].into();
+    assert!(matches!(act(&seen), Some(Act::ForceDelete { pod, .. }) if pod == "p2"));
+    let hindrances: [fn(&mut Evidence); 4] = [
+        |seen| seen.group.as_mut().unwrap().members[2].heard = true,
+        |seen| seen.group.as_mut().unwrap().members[1].caught_up = false,
+        |seen| seen.group = None,
+        |seen| seen.fenced = names(&["p2"]),
+    ];
+    for (number, hinder) in hindrances.iter().enumerate() {
+        let mut seen = seen.clone();
+        hinder(&mut seen);
+        assert_eq!(loss::next(&seen), None, "{number}");
+    }
+}
+
+#[test]
 fn a_claim_is_retired_after_its_member_and_its_pod_while_all_others_are_well() {
     let mut seen = well(3);
     seen.volumes.surplus = vec![volume(3)];

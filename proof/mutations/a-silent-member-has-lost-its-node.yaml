@@ -1,0 +1,5 @@
+proves: a silent member on a node that exists keeps its pod
+file: operator/src/cluster/observe/missing_nodes.rs
+find: "node}\")))?.is_none())"
+replace: "node}\")))?.is_none() || !node.is_empty())"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, a_pod_goes_by_force_only]

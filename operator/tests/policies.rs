@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
-    core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service},
+    core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Service},
     rbac::v1::ClusterRoleBinding,
 };
 use kube::{
@@ -253,6 +253,10 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     place.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
     let as_user = place.api::<PersistentVolumeClaim>();
     refused("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
+    let (clusters, namespaces) = (place.api::<KvCluster>(), Api::<Namespace>::all(place.client.clone()));
+    refused("a protected KvCluster", || clusters.delete("prod", &dry.2)).await?;
+    refused("its namespace", || namespaces.delete(&place.namespace, &dry.2)).await?;
+    namespaces.delete(&elsewhere.namespace, &dry.2).await.context("another namespace")?;
     as_user.delete("backup-0", &dry.2).await.context("a copy of a protected claim")?;
     claims.delete("data-prod-s0-0", &dry.2).await.context("a member's claim")?;
     place.api::<KvCluster>().patch("prod", &merge, &protect(false)).await?;

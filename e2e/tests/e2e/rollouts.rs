@@ -57,14 +57,14 @@ fn members_restart_on_request() -> Result<()> {
 #[test]
 fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let namespace = Namespace::new("image")?;
-    namespace.apply(&manifest::cluster("revert", 3))?;
-    namespace.ready("kvcluster/revert")?;
+    let (probe, acme) = probe::store(&namespace, "revert", 3, "")?;
     let template = || namespace.field("statefulset/revert-s0", ".spec.template.spec.containers[0].image");
     let runs = template()?;
     wait::until_true("status records the image", PATIENCE, || {
         Ok(namespace.field("kvcluster/revert", ".status.shards[0].image")? == runs)
     })?;
     let before = of_pods(&namespace, "revert", ".metadata.uid")?;
+    let mut load = probe.load(&acme, "image", 1, probe::UNTIL_ENDED)?;
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":{"tag":"nope"}}}"#)?;
     let stuck = namespace.told("kvcluster/revert", "Degraded", "RolloutStuck", PATIENCE)?.message;
@@ -86,6 +86,8 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let after = of_pods(&namespace, "revert", ".metadata.uid")?;
     let spared = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
     assert_eq!(spared, 2, "no healthy member was restarted: {before:?} {after:?}");
+    load.end();
+    load.report()?.assert_sound();
     Ok(())
 }
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
     probe::{self, Credentials, Probe},
+    process::on_node,
     wait,
 };
 use serde_json::json;
@@ -27,6 +28,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     let before = namespace.voters("five")?;
     let primary = namespace.primary("five")?;
     let lost: Vec<&String> = before.keys().filter(|pod| **pod != primary).take(2).collect();
+    let mut load = probe.load(&acme, "two-lost", 1, probe::UNTIL_ENDED)?;
 
     for pod in &lost {
         namespace.kubectl(&["delete", "pvc", &format!("data-{pod}"), "--wait=false"])?;
@@ -44,7 +46,37 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
         assert_eq!(&after[pod], id, "{pod} is who it was");
     }
     namespace.ready("kvcluster/five")?;
+    load.end();
+    load.report()?.assert_sound();
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
+    Ok(())
+}
+
+/// A file in a follower's volume is spoilt under load, and the member finds that at its next start.
+#[test]
+fn a_member_with_damaged_data_is_replaced() -> Result<()> {
+    let namespace = Namespace::new("damaged")?;
+    let (probe, acme) = probe::store(&namespace, "damaged", 3, "")?;
+    let (before, primary) = (namespace.voters("damaged")?, namespace.primary("damaged")?);
+    let pod = before.keys().find(|pod| **pod != primary).context("a follower")?;
+    let volume = namespace.field(&format!("pvc/data-{pod}"), ".spec.volumeName")?;
+    let path = namespace.field(&format!("pv/{volume}"), ".spec['hostPath','local'].path")?;
+    let node = namespace.pod_field(pod, ".spec.nodeName")?;
+    let mut load = probe.load(&acme, "damaged", 1, probe::UNTIL_ENDED)?;
+
+    on_node(
+        &node,
+        &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo spoilt > \"$file\""),
+    )?;
+    namespace.kill(pod)?;
+    wait::until_true("another member votes in its place", PATIENCE, || {
+        let is_new = namespace.voters("damaged")?.get(pod).is_some_and(|id| *id != before[pod]);
+        Ok(is_new && namespace.condition("kvcluster/damaged", "Ready", "True")?)
+    })?;
+    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=Quarantined"])?;
+    assert!(told.contains(pod), "{told}");
+    load.end();
+    load.report()?.assert_sound();
     Ok(())
 }
 

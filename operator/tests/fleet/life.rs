@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::future::try_join_all;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use crate::{
     objects::{CLAIM, CLUSTER, Json, KINDS, POD, SECRET, TENANT},
     run::Run,
     world::{
-        certificates::certificate,
+        certificates::{certificate, file},
         site::{PROD, Site},
     },
 };
@@ -31,6 +32,8 @@ pub enum Workflow {
     Replacement,
     Growth,
     Rotation,
+    TokenRotation,
+    Readoption,
     Hibernation,
     Waking,
     Rebuild,
@@ -43,9 +46,9 @@ pub enum Workflow {
 pub const LIVES: [&[Workflow]; 4] = {
     use Workflow::*;
     [
-        &[Formation, TenantsCome, ScaleOut, ScaleIn, TenantsGo],
+        &[Formation, TenantsCome, ScaleOut, ScaleIn, Readoption, TenantsGo],
         &[Formation, TenantsCome, Rollout, Replacement, Growth],
-        &[Formation, TenantsCome, Hibernation, Waking, Rebuild],
+        &[Formation, TenantsCome, TokenRotation, Hibernation, Waking, Rebuild],
         &[Formation, TenantsCome, Settings, Shards, Rotation, Deletion],
     ]
 };
@@ -103,6 +106,24 @@ impl Workflow {
                 run.edit_cluster(json!({ "maintenance": { "trustRotatedAt": format!("{:.0}", Timestamp::now()) } }))
                     .await
             }
+            Workflow::TokenRotation => {
+                let rotate = async |every: Value| {
+                    run.edit(TENANT, "acme", &json!({ "spec": { "credentials": { "rotateEvery": every } } }))
+                        .await
+                };
+                rotate(json!("10s")).await?;
+                // The overlap is fixed when the Secret gets the token. Without a period it would be a day.
+                let is_delivered = |tenant: &Value| tenant.number("/status/credentials/generation") > 1;
+                run.until_so("there is a new token", &|site| site.get(TENANT, "acme").is_some_and(is_delivered))
+                    .await?;
+                rotate(Value::Null).await
+            }
+            Workflow::Readoption => {
+                run.give_up(POD);
+                run.delete(CLUSTER, PROD).await?;
+                run.until_so("the pods are gone", &|site| site.all(POD).count() == 0).await?;
+                run.create_cluster().await
+            }
             Workflow::Hibernation => {
                 run.give_up(POD);
                 run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await
@@ -134,6 +155,7 @@ impl Workflow {
     fn goal(self) -> fn(&Site) -> Result<()> {
         match self {
             Workflow::Rotation => rotated,
+            Workflow::TokenRotation => only_the_new_token_is_valid,
             Workflow::Hibernation => hibernated,
             Workflow::Deletion => only_data_is_left,
             _ => converged,
@@ -173,6 +195,19 @@ fn rotated(site: &Site) -> Result<()> {
             process.name
         );
     }
+    converged(site)
+}
+
+fn only_the_new_token_is_valid(site: &Site) -> Result<()> {
+    let secret = site.get(SECRET, "acme-kv-credentials").context("there is no token")?;
+    let token = file(&secret["data"], "token");
+    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default())?)?;
+    ensure!(
+        claims["gen"] == site.stored_tenant("acme").number("/config/credentialGeneration"),
+        "the Secret holds another token than the members want"
+    );
+    let previous = site.stored_tenant("acme").at("/config/previousCredentialIssuedAt");
+    ensure!(previous.is_null(), "the token before is still valid");
     converged(site)
 }
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::{
     expected::converged,
     fleet::{Fleet, Route},
-    objects::{Json, SECRET, TENANT},
+    objects::{CLUSTER, Json, POD, SECRET, SET, TENANT},
     run::Run,
     tenants::stored,
     world::site::{PROD, Site},
@@ -47,6 +47,28 @@ async fn an_old_cluster_neither_doubles_a_tenant_nor_leaves_its_data() -> Result
     // A revocation does not wait for the cache.
     run.edit(TENANT, "acme", &json!({ "spec": { "access": "Suspended" } })).await?;
     stored(&run, "acme", "/config/limits/access", json!("Suspended")).await?;
+    catch_up(&run).await
+}
+
+#[tokio::test]
+async fn old_claims_get_no_pods() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    run.edit_cluster(json!({ "replicas": 5 })).await?;
+    record_lists(&run).await?;
+    run.edit_cluster(json!({ "replicas": 3 })).await?;
+    run.until(&converged).await?;
+    fleet.operator.kill();
+    run.give_up(POD);
+    run.delete(CLUSTER, PROD).await?;
+    run.until_so("set and pods are gone", &|site| site.all(SET).chain(site.all(POD)).count() == 0)
+        .await?;
+    fleet.proxy.frozen.send_replace(Some("persistentvolumeclaims"));
+    fleet.operator.start();
+    run.create_cluster().await?;
+    run.until_so("there is a set", &|site| site.all(SET).count() == 1).await?;
+    let pods = run.get(SET, "prod-s0")?.number("/spec/replicas");
+    ensure!(pods == 3, "the set has {pods} pods");
     catch_up(&run).await
 }
 

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, ResourceExt};
 use kvfleet_crds::names::ClusterNames;
 
-use super::{Claim, Observed};
+use super::{Claim, Observed, claims::ordinal};
 use crate::{cluster::shard::MOST_PODS, error::Error, runtime::context::Context};
 
 /// How long the claims of pods that are being made are taken from memory.
@@ -70,6 +70,27 @@ pub async fn complete(
         }
         Err(error) => observed.unread = Some(error),
     }
+}
+
+/// Drops the cached claims beyond `replicas` that no longer exist. Until a group is found, each such claim gets a pod, and the pod of one
+/// that is gone would make a new claim. Without such claims nothing is read.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn confirm_surplus(
+    context: &Context,
+    namespace: &str,
+    names: &ClusterNames,
+    replicas: u32,
+    claims: &mut Vec<Claim>,
+) -> Result<(), Error> {
+    let surplus = |claim: &Claim| ordinal(names, &claim.name_any()).filter(|ordinal| *ordinal >= replicas);
+    let Some(highest) = claims.iter().filter_map(surplus).max() else {
+        return Ok(());
+    };
+    let live = claims_between(context, namespace, names, replicas..highest + 1).await?;
+    claims.retain(|claim| surplus(claim).is_none() || live.iter().any(|live| live.uid() == claim.uid()));
+    Ok(())
 }
 
 /// The claims of all pods that the cluster can ever have, from the API server itself.

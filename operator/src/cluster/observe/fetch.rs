@@ -28,18 +28,22 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     let replicas = replicas(cluster);
     // What lies under the claims' names is another cluster's, and no pod of this one mounts it.
     let in_memory = cluster.spec.storage.is_in_memory();
-    let claims = match in_memory {
+    let mut claims = match in_memory {
         true => Vec::new(),
         false => claims::named(&names, context.caches.claims(&key)),
     };
     let set_key = (namespace.clone(), names.stateful_set(names.shard()));
     let stateful_set = context.caches.stateful_set(&set_key);
-    let unread = Box::pin(seen_set::refresh(context, &set_key, &mut notes.set)).await.err();
+    let mut unread = Box::pin(seen_set::refresh(context, &set_key, &mut notes.set)).await.err();
     let set_size = notes.set.as_ref().map(|set| set.replicas);
     let admin = context.admins.of(cluster).await.map_err(|error| chain(&error));
     let pods = context.caches.pods(&key);
     let shard = shard(&status);
     let formation = shard.map(|shard| shard.formation).unwrap_or_default();
+    if formation == Formation::Pending {
+        let confirmed = Box::pin(claims_to_come::confirm_surplus(context, namespace, &names, replicas, &mut claims)).await;
+        unread = unread.or(confirmed.err());
+    }
     // A pod that goes is looked at until it is gone.
     let highest = (0..MOST_PODS).rev().find(|ordinal| {
         let name = names.pod(names.shard(), *ordinal);

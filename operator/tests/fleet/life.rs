@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::future::try_join_all;
 use k8s_openapi::jiff::Timestamp;
@@ -170,11 +170,22 @@ pub async fn lose_quorum_and_rebuild(run: &Run<'_>) -> Result<()> {
         }
         site.advance();
     });
-    run.until_so("the loss is named", &|site| has_reason(site.cluster(), "QuorumLost"))
-        .await?;
     let id = &run.get(CLUSTER, PROD)?["status"]["clusterId"];
-    run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
-        .await
+    let verdict = |site: &Site| site.cluster().text("/status/shards/0/rebuild/message").to_owned();
+    // A request is refused while the operator cannot ask the members, as with a stale list of pods. A user removes it then, and asks again.
+    for _ in 0..5 {
+        run.until_so("the loss is named", &|site| has_reason(site.cluster(), "QuorumLost"))
+            .await?;
+        run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
+            .await?;
+        run.until_so("there is a verdict", &|site| !verdict(site).is_empty()).await?;
+        if !verdict(&run.site.borrow()).contains("Available said MembersUnreachable") {
+            return Ok(());
+        }
+        run.edit_cluster(json!({ "rebuild": null })).await?;
+        run.until_so("the refusal is gone", &|site| verdict(site).is_empty()).await?;
+    }
+    bail!("the rebuild is refused again and again")
 }
 
 fn has_reason(object: &Value, reason: &str) -> bool {

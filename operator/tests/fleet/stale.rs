@@ -1,7 +1,7 @@
 //! One cache of the operator goes back in time and stays there, while all others are current.
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     expected::converged,
@@ -69,6 +69,24 @@ async fn old_claims_get_no_pods() -> Result<()> {
     run.until_so("there is a set", &|site| site.all(SET).count() == 1).await?;
     let pods = run.get(SET, "prod-s0")?.number("/spec/replicas");
     ensure!(pods == 3, "the set has {pods} pods");
+    catch_up(&run).await
+}
+
+#[tokio::test]
+async fn old_pods_leave_no_pod_without_an_owner() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    // The operator's only list of pods is from before there were any.
+    fleet.operator.kill();
+    fleet.proxy.frozen.send_replace(Some("pods"));
+    run.give_up(SET);
+    let first = run.get(SET, "prod-s0")?;
+    run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await?;
+    fleet.operator.start();
+    run.until_so("the set is gone", &|site| site.current(SET, &first).is_none()).await?;
+    let has_cluster = |pod: &Value| pod.items("/metadata/ownerReferences").any(|owner| owner["kind"] == CLUSTER.name);
+    run.until_so("each pod goes with the KvCluster", &|site| site.all(POD).all(has_cluster))
+        .await?;
     catch_up(&run).await
 }
 

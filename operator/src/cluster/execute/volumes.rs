@@ -11,7 +11,8 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, Resource, ResourceExt,
-    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+    core::Selector,
     runtime::events::EventType,
 };
 use kvfleet_crds::KvCluster;
@@ -25,6 +26,7 @@ use crate::{
             Claim, Member, Observed,
             missing_nodes::is_missing,
             nodes::{Remembered, lost_node},
+            seen_set::SeenSet,
             volumes::{ANNOTATION_GROWN_TO, Loss},
         },
         plan::volumes::Act,
@@ -158,16 +160,26 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
     Ok(())
 }
 
-/// Makes the KvCluster a second owner of the pods, so that they go with it also while they have no StatefulSet.
-async fn add_cluster_as_owner(context: &Context, observed: &Observed) -> Result<(), Error> {
+/// Makes the KvCluster a second owner of the set's pods, so that they go with it also while they have no StatefulSet. They are listed
+/// uncached: there is no second chance for one that the cache lacks.
+async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &SeenSet) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
+    let members = ListParams::default().labels_from(&Selector::from_iter(observed.names().shard_labels(observed.shard)));
+    let pods = api
+        .list_metadata(&members)
+        .await
+        .map_err(Error::kubernetes("list the members' pods"))?;
     let owner = observed.cluster.owner_ref(&());
-    for Member { pod, seen, .. } in &observed.members {
-        let Some(seen) = seen else { continue };
-        let patch = Patch::Strategic(json!({ "metadata": { "resourceVersion": seen.version, "ownerReferences": owner.as_slice() } }));
-        let patched = api.patch_metadata(pod, &PatchParams::default(), &patch).await;
-        if !written(patched, format!("make the KvCluster an owner of {pod}"))? {
-            return Err(Error::Waits(format!("{pod} has just changed")));
+    for pod in pods {
+        if !pod.owner_references().iter().any(|owner| Some(&owner.uid) == set.uid.as_ref()) {
+            continue;
+        }
+        let name = pod.name_any();
+        let patch =
+            Patch::Strategic(json!({ "metadata": { "resourceVersion": pod.resource_version(), "ownerReferences": owner.as_slice() } }));
+        let patched = api.patch_metadata(&name, &PatchParams::default(), &patch).await;
+        if !written(patched, format!("make the KvCluster an owner of {name}"))? {
+            return Err(Error::Waits(format!("{name} has just changed")));
         }
     }
     Ok(())
@@ -176,7 +188,7 @@ async fn add_cluster_as_owner(context: &Context, observed: &Observed) -> Result<
 async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some(set) = &observed.set else { return Ok(()) };
     let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
-    Box::pin(add_cluster_as_owner(context, observed)).await?;
+    Box::pin(add_cluster_as_owner(context, observed, set)).await?;
     let parameters = DeleteParams::orphan().preconditions(Preconditions {
         uid: set.uid.clone(),
         resource_version: None,

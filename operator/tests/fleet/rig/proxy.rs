@@ -32,7 +32,7 @@ pub struct Proxy {
     pub faults: Mutex<Faults>,
     /// While true, every connection is closed.
     pub is_down: watch::Sender<bool>,
-    /// The resource, such as `tenants`, whose lists repeat the last one, and whose new watches wait until this is none.
+    /// The resource, such as `tenants`, whose lists of all namespaces repeat the last one, and whose new watches wait until this is none.
     pub frozen: watch::Sender<Option<&'static str>>,
     /// What the API server itself refused, for the report of a test that fails: rights that the chart lacks show here.
     pub refused: Mutex<BTreeSet<String>>,
@@ -87,7 +87,7 @@ impl Proxy {
         if self
             .frozen
             .borrow()
-            .is_some_and(|resource| head.uri.path().rsplit('/').next() == Some(resource))
+            .is_some_and(|resource| head.uri.path().rsplit('/').next() == Some(resource) && !uri.contains("/namespaces/"))
         {
             match earlier {
                 Some(list) => return Ok(whole(200, list)),

@@ -91,6 +91,36 @@ async fn old_pods_leave_no_pod_without_an_owner() -> Result<()> {
 }
 
 #[tokio::test]
+async fn an_old_pod_gets_its_successor_no_eviction() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    record_lists(&run).await?;
+    run.delete(POD, "prod-s0-2").await?;
+    run.until_so("it has a successor", &|site| site.starts == 4).await?;
+    run.fixed_point(converged).await?;
+    let successor = run.get(POD, "prod-s0-2")?;
+    fleet.operator.kill();
+    fleet.operator.clear_log();
+    fleet.proxy.frozen.send_replace(Some("pods"));
+    run.edit_cluster(json!({ "image": { "tag": "1.0.1" } })).await?;
+    fleet.operator.start();
+    run.until_so("the operator has tried", &|_| {
+        fleet.operator.log_of(&run.namespace).contains("evicted")
+    })
+    .await?;
+    let live = fleet
+        .plane
+        .rest
+        .call("GET", &POD.path(&run.namespace, "prod-s0-2"), &Value::Null)
+        .await?;
+    ensure!(
+        live.uid() == successor.uid() && !live.is_deleted(),
+        "a pod was evicted that the operator has not seen"
+    );
+    catch_up(&run).await
+}
+
+#[tokio::test]
 async fn old_labels_end_no_suspension() -> Result<()> {
     let fleet = Fleet::start(Route::Proxied).await?;
     let (run, apps) = (Run::serving(&fleet, 0).await?, Run::new(&fleet, 1).await?);

@@ -1,12 +1,13 @@
 //! A pod that goes, so that its StatefulSet makes it again.
 //!
-//! In: a member as seen. Out: the deletion, on the condition that it is the pod that was seen, as it was seen. Absent: the decision.
+//! In: a member as seen. Out: the deletion, on the condition that it is the pod that was seen. Absent: the decision.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
-    api::{DeleteParams, EvictParams, Preconditions},
+    api::{DeleteParams, PostParams, Preconditions},
 };
+use serde_json::{Value, json};
 
 use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 
@@ -40,18 +41,32 @@ async fn delete(context: &Context, namespace: &str, pod: &str, parameters: &Dele
     }
 }
 
-/// Has the pod of a member evicted, if it is as it was seen and no other member is away.
+/// Has the pod of a member evicted, if it is the pod that was seen and no other member is away.
 ///
 /// # Errors
 /// [`Error::Waits`]; [`Error::Kubernetes`]
 pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Result<(), Error> {
-    let Some(as_seen) = as_seen(member) else { return Ok(()) };
-    let parameters = EvictParams {
-        delete_options: Some(as_seen),
-        ..EvictParams::default()
-    };
+    let Some(seen) = &member.seen else { return Ok(()) };
     let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
-    match api.evict(pod, &parameters).await {
+    // An eviction that fails on its precondition has used the budget already, for two minutes. So the pod is read first, and its version,
+    // which any label changes, is no condition.
+    let live = api
+        .get_metadata_opt(pod)
+        .await
+        .map_err(Error::kubernetes(format!("read Pod {namespace}/{pod}")))?;
+    if live.is_none_or(|live| live.metadata.uid != seen.uid) {
+        tracing::info!(namespace, pod, "a pod is not evicted: the one that was seen is gone");
+        return Ok(());
+    }
+    // Not kube's `evict`: it sends its options as `delete_options`, which the API server ignores.
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod },
+        "deleteOptions": { "preconditions": { "uid": seen.uid } },
+    });
+    match api
+        .create_subresource::<_, Value>("eviction", pod, &PostParams::default(), &eviction)
+        .await
+    {
         Ok(_) => {
             tracing::info!(namespace, pod, "a member's pod is evicted");
             Ok(())

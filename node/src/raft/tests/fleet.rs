@@ -205,6 +205,8 @@ impl Fleet {
         self.cut(at);
         let group = self.seats[at].running.take().unwrap();
         group.shutdown().await;
+        // A group that has failed is down at once, sooner than its port is free for the next start.
+        group.parts.core.transport.closed().await;
         let wal = group.parts.core.wal.clone();
         drop(group);
         close(wal).await

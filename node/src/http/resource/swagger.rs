@@ -1,7 +1,8 @@
 //! `GET /api/v1/docs/swagger/index.html`: the calls of this port in a browser, to read and to try. In: the name of a file of Swagger UI. Out: the
 //! file, as it is in the program. Open to any caller, like a manual. Absent: what the calls are (`openapi`); a browser reads that document.
 //!
-//! The two large files are served as they are kept, compressed. `dev/swagger-ui` renews them.
+//! `build.rs` extracts the script, the style sheet and the licence from the `utoipa-swagger-ui-vendored` crate. The first two are stored and
+//! served gzip-compressed.
 
 use axum::{
     http::{HeaderValue, StatusCode, header},
@@ -26,23 +27,29 @@ struct File {
 }
 
 macro_rules! file {
-    ($content_type:literal, $name:literal, $compressed:literal) => {
+    ($content_type:literal, $path:expr, $compressed:literal) => {
         File {
             content_type: $content_type,
-            bytes: include_bytes!(concat!("swagger/", $name)),
+            bytes: include_bytes!($path),
             compressed: $compressed,
         }
     };
 }
 
+macro_rules! extracted {
+    ($name:literal) => {
+        concat!(env!("OUT_DIR"), "/", $name)
+    };
+}
+
 fn file(name: &str) -> Option<File> {
     Some(match name {
-        "index.html" => file!("text/html; charset=utf-8", "index.html", false),
-        "start.js" => file!("text/javascript; charset=utf-8", "start.js", false),
-        "swagger-ui-bundle.js" => file!("text/javascript; charset=utf-8", "swagger-ui-bundle.js.gz", true),
-        "swagger-ui.css" => file!("text/css; charset=utf-8", "swagger-ui.css.gz", true),
+        "index.html" => file!("text/html; charset=utf-8", "swagger/index.html", false),
+        "start.js" => file!("text/javascript; charset=utf-8", "swagger/start.js", false),
+        "swagger-ui-bundle.js" => file!("text/javascript; charset=utf-8", extracted!("swagger-ui-bundle.js.gz"), true),
+        "swagger-ui.css" => file!("text/css; charset=utf-8", extracted!("swagger-ui.css.gz"), true),
         // The name that the bundle itself gives for the notices of its parts.
-        "LICENSE.txt" | "swagger-ui-bundle.js.LICENSE.txt" => file!("text/plain; charset=utf-8", "LICENSE.txt", false),
+        "LICENSE.txt" | "swagger-ui-bundle.js.LICENSE.txt" => file!("text/plain; charset=utf-8", extracted!("LICENSE.txt"), false),
         _ => return None,
     })
 }

@@ -8,6 +8,25 @@ async fn open(client: &Client, path: &str) -> Answer {
         .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn extracted_swagger_files_are_complete_and_licensed() {
+    let client = Client::new().await;
+    for (name, expected) in [
+        ("swagger-ui-bundle.js", "SwaggerUIBundle"),
+        ("swagger-ui.css", ".swagger-ui .opblock"),
+    ] {
+        let file = open(&client, &format!("docs/swagger/{name}")).await;
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(&file.body[..])).unwrap();
+        assert!(text.contains(expected), "{name}");
+        assert!(!text.lines().last().unwrap().contains("# sourceMappingURL="), "{name}");
+    }
+    for name in ["LICENSE.txt", "swagger-ui-bundle.js.LICENSE.txt"] {
+        let file = open(&client, &format!("docs/swagger/{name}")).await;
+        let text = String::from_utf8_lossy(&file.body);
+        assert!(text.contains("SmartBear") && text.contains("Apache License"), "{name}");
+    }
+}
+
 /// covers row 42
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_browser_finds_the_calls_and_all_that_the_page_loads() {

@@ -16,7 +16,7 @@ macro_rules! pages {
         /// The page of a code. A code without one does not compile.
         const fn page(code: Code) -> &'static str {
             match code {
-                $(Code::$code => include_str!(concat!("../../../../docs/errors/", $file, ".md")),)*
+                $(Code::$code => include_str!(concat!("../../../errors/", $file, ".md")),)*
             }
         }
     };

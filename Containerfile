@@ -1,0 +1,34 @@
+# The operator and node images. `make images` builds both; with a container engine alone (Docker with BuildKit, or podman 4.3):
+#
+#   docker build --file Containerfile --target operator --tag localhost/kvfleet-operator:dev .
+#   docker build --file Containerfile --target node --tag localhost/kvfleet-node:dev .
+
+# A glibc-based image with cargo, a C compiler and bash. The default has the Rust version of rust-toolchain.toml.
+ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+
+FROM ${BUILDER} AS build
+WORKDIR /src
+COPY . .
+# Cargo detects changes by modification time, and all checkouts on a host share the cache. `touch` prevents it from reusing workspace
+# crates that were compiled from other sources. Dependencies are still reused.
+RUN --mount=type=cache,id=kvfleet-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=kvfleet-target,target=/cache \
+    target="/cache/$(uname -m)" \
+    && find . -type f -exec touch {} + \
+    && cargo build --release --locked --target-dir "$target" -p kvfleet-operator -p kvfleet-node \
+    && bash dev/images/stage operator "$target/release/kvfleet-operator" /image \
+    && bash dev/images/stage node "$target/release/kvnode" /image
+
+# When dev/images/build compiles on the host, it uses the stages below without `--from=build /image/`.
+FROM scratch AS operator
+COPY --from=build /image/operator/root /
+USER 65532:65532
+ENTRYPOINT ["/usr/local/bin/kvfleet-operator"]
+
+FROM scratch AS node
+COPY --from=build /image/node/root /
+# A volume mounted here inherits this owner, so the node can write to it.
+COPY --chown=65532:65532 --from=build /image/node/data /var/lib/kvnode
+USER 65532:65532
+EXPOSE 8080 8081 9090 9443 7400
+ENTRYPOINT ["/usr/local/bin/kvnode"]

@@ -1,0 +1,122 @@
+# Publishes a release when the tag vVERSION is pushed. VERSION must be the workspace version in Cargo.toml.
+#
+#   images     ghcr.io/OWNER/kvfleet-operator:VERSION and ghcr.io/OWNER/kvfleet-node:VERSION, for amd64 and arm64
+#   chart      oci://ghcr.io/OWNER/charts/kvfleet, and a release asset
+#   binaries   one release asset for each architecture, and SHA256SUMS
+name: release
+on:
+  push:
+    tags: ['v[0-9]*']
+permissions: {}
+concurrency:
+  group: release-${{ github.ref }}
+defaults:
+  run: {shell: bash}
+jobs:
+  chart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions: {contents: read}
+    outputs:
+      version: ${{ steps.names.outputs.version }}
+      registry: ${{ steps.names.outputs.registry }}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - name: Check the tag
+        id: names
+        run: |
+          version=$(dev/release/version "$GITHUB_REF_NAME")
+          printf 'version=%s\nregistry=%s\n' "$version" "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_OUTPUT"
+      - name: Package the chart
+        env:
+          REGISTRY: ${{ steps.names.outputs.registry }}
+        run: dev/release/chart "$REGISTRY" target/dist
+      - uses: actions/upload-artifact@v4
+        with: {name: asset-chart, path: target/dist, if-no-files-found: error, overwrite: true}
+
+  images:
+    needs: chart
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    permissions: {contents: read, packages: write}
+    env:
+      ENGINE: docker
+      # The binaries then depend on the glibc of the builder image, which is older than the runner's.
+      BUILD: container
+      REGISTRY: ${{ needs.chart.outputs.registry }}
+      TAG: ${{ needs.chart.outputs.version }}-${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - name: Build and start the images
+        run: |
+          dev/images/build
+          docker run --rm localhost/kvfleet-operator:dev --version
+          docker run --rm localhost/kvfleet-node:dev --version
+      - name: Push the images
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          dev/images/push
+      - name: Archive the binaries
+        run: dev/release/binaries target/dist
+      - uses: actions/upload-artifact@v4
+        with: {name: 'asset-${{ matrix.architecture }}', path: target/dist, if-no-files-found: error, overwrite: true}
+
+  registry:
+    needs: [chart, images]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions: {packages: write}
+    env:
+      REGISTRY: ${{ needs.chart.outputs.registry }}
+      VERSION: ${{ needs.chart.outputs.version }}
+    steps:
+      - uses: actions/download-artifact@v5
+        with: {name: asset-chart}
+      - name: Log in
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+      - name: Publish the multi-architecture images
+        run: |
+          for image in "$REGISTRY"/kvfleet-{operator,node}:"$VERSION"; do
+            docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          done
+      - name: Publish the chart
+        run: helm push "kvfleet-$VERSION.tgz" "oci://$REGISTRY/charts"
+
+  release:
+    needs: [chart, registry]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions: {contents: write}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@v5
+        with: {pattern: 'asset-*', merge-multiple: true, path: target/dist}
+      - run: dev/release/checksums target/dist
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          REGISTRY: ${{ needs.chart.outputs.registry }}
+          VERSION: ${{ needs.chart.outputs.version }}
+        run: |
+          cat > target/notes.md << NOTES
+          See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md). To install:
+
+              helm install kvfleet oci://$REGISTRY/charts/kvfleet --version $VERSION --namespace kvfleet-system --create-namespace --wait
+          NOTES
+          options=(--verify-tag --title "kvfleet $VERSION" --notes-file target/notes.md)
+          if [[ $VERSION = *-* ]]; then options+=(--prerelease); fi
+          gh release create "$GITHUB_REF_NAME" "${options[@]}" target/dist/*

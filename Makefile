@@ -12,26 +12,58 @@ KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
 export CLUSTER KIND_CACHE
 # Tests and the demo use this file alone, whatever KUBECONFIG says: they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig
-CARGO_DENY := 0.20.2
-# Built quickly rather than to be quick: it runs for a second.
-INSTALL := env -u CARGO_TARGET_DIR CARGO_PROFILE_RELEASE_LTO=false CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 cargo install --quiet --locked
+HELM := PATH="$(KIND_CACHE)/helm:$$PATH"
+# All debug builds go through dev/cargo, which selects the whole workspace. So the name of a test program must be unique in the workspace.
+TEST := dev/cargo test
+programs_in = $(basename $(notdir $(wildcard $(1)/tests/*.rs) $(patsubst %/main.rs,%,$(wildcard $(1)/tests/*/main.rs))))
+select = $(addprefix --test ,$(1))
+INTEGRATION_PROGRAMS := $(call programs_in,operator)
+# Every test program that needs no API server, cluster or root. A new one is included without a change here.
+UNIT_PROGRAMS := $(filter-out $(INTEGRATION_PROGRAMS) $(call programs_in,e2e) faults upgrade conformance,$(call programs_in,*))
 
 .PHONY: help
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-21s %s\n", $$1, $$2}' Makefile
 
-.PHONY: build run member images
+.PHONY: demo demo-local test test-all
+demo: ## kind cluster, images, chart, examples/quickstart.yaml, a put and a get
+	@dev/preflight rust cluster disk=3
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/demo
+demo-local: ## three members without Kubernetes or root: write a key, kill the leader, read the key
+	@dev/preflight rust curl disk=3
+	dev/cargo build --bin kvnode
+	@dev/demo-local
+test: ## script, unit, process and client tests; needs no root, Go or cluster
+	@dev/preflight rust python disk=10
+	@dev/steps test-scripts build-tests unit test-clients
+test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
+	@dev/preflight rust python fuzz faults api cluster disk=25
+	@dev/steps cluster-downloads test fuzz
+	@dev/beside 'dev/steps cluster-programs test-simulation images' -- dev/steps faults upgrade integration
+	@dev/steps test-image test-push test-install e2e
+
+.PHONY: build build-tests run member images push
 build: ## compile everything (dev profile)
-	cargo build --locked --workspace --all-targets
+	dev/cargo build --all-targets
+build-tests:
+	$(TEST) --no-run --lib --bins $(call select,$(UNIT_PROGRAMS) conformance) 2>&1 | sed --unbuffered '/^ *Executable /d'
 run: ## one node on this machine, with a demo tenant; prints a curl line to paste
-	cargo run --locked --quiet -p kvfleet-node --bin kvnode -- --dev
+	@dev/cargo run kvnode --dev
 member: ## one node that keeps its data in kvnode-dev (DATA=dir: elsewhere; FLAGS='--listen=…': settings, docs/node-flags.md)
-	cargo run --locked --quiet -p kvfleet-node --bin kvnode -- --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
-images: ## release images localhost/kvfleet-operator:dev and localhost/kvfleet-node:dev, each under 25 MiB
+	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
+images: ## release images localhost/kvfleet-operator:dev and localhost/kvfleet-node:dev, each under 25 MiB (BUILD=container: compile in a container)
 	@dev/images/build
+push: ## build both images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
+	@dev/images/push
 
-.PHONY: cluster-up cluster-down load install uninstall
-cluster-up: ## a kind cluster, Ready (with Docker as usual; without it, built from source: about 10 min the first time)
+.PHONY: cluster-downloads cluster-programs cluster-up cluster-down load install uninstall
+cluster-downloads:
+	@dev/cluster/build downloads
+cluster-programs:
+	@dev/cluster/build programs
+cluster-up: ## a Ready kind cluster, on Docker or else on podman (PREBUILT=no: build Kubernetes and helm from source)
+	@dev/preflight cluster
 	@dev/cluster/up
 cluster-down: ## remove the kind cluster
 	@dev/cluster/down
@@ -42,114 +74,125 @@ install: ## put the chart on the cluster of $KUBECONFIG, and wait until the oper
 uninstall: ## take the chart off the cluster of $KUBECONFIG; CRDs and data stay
 	@dev/cluster/uninstall
 
-.PHONY: demo
-demo: ## cluster, images, chart, examples/quickstart.yaml, a put and a get: everything from nothing
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/demo
-
-timed = set -e; for step in $(1); do from=$$SECONDS; $(MAKE) $$step; echo "== $$step: $$((SECONDS - from)) s"; done
-
-# The operator's `tests/` need an API server and fail without one, so they are left to `integration`; nothing else needs more than loopback.
-.PHONY: test unit fuzz integration faults upgrade e2e
-test: ## every test: unit, fuzz, integration, faults, upgrade, clients, image, e2e, and beside them simulation and images; prints how long each took
-	cargo build --locked --quiet -p kvfleet-node --bin kvnode
-	@dev/beside '$(call timed,test-simulation images)' -- bash -c '$(call timed,unit fuzz integration faults upgrade test-clients)'
-	@$(call timed,test-image e2e)
-unit: ## tests that need neither network nor cluster
-	cargo test --locked --quiet --workspace --exclude kvfleet-operator --exclude kvfleet-proof --exclude kvfleet-e2e
-	cargo test --locked --quiet -p kvfleet-operator --lib --bins
-	cargo test --locked --quiet -p kvfleet-proof -p kvfleet-e2e --lib --test features
-fuzz: ## bytes that no parser stands are looked for, SECONDS=5 for each parser; SECONDS=600 PARSERS='patch cursor' looks longer at some
+.PHONY: unit t test-scripts fuzz integration smoke e2e
+unit: ## the Rust tests that need only loopback
+	$(TEST) --quiet --lib --bins $(call select,$(UNIT_PROGRAMS))
+	$(TEST) --quiet --doc
+t: ## the library tests whose names contain T, for example make t T=log::
+	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
+test-scripts: ## the scripts in dev, with bad input and missing tools
+	clients/tests/run "$(CURDIR)/dev/tests"
+fuzz: ## fuzz each parser for SECONDS=5; SECONDS=600 PARSERS='patch cursor' fuzzes some for longer
+	@dev/preflight rust fuzz
 	@fuzz/run $(or $(SECONDS),5) $(PARSERS)
 integration: ## the operator against a real Kubernetes API server, started for the run
-	cargo test --locked --quiet -p kvfleet-operator --test '*' --no-run
-	@dev/cluster/build helm kube-controller-manager
-	@PATH=$(KIND_CACHE)/tools:$$PATH dev/cluster/api-server run cargo test --locked --quiet -p kvfleet-operator --test '*'
-e2e: ## black-box tests on the kind cluster, with freshly built images
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e --test operator_down --test operator_handover --test operator_restart --test uninstall --test watch_namespaces -- --test-threads=4
+	@dev/preflight rust api
+	@dev/cluster/build helm kube-apiserver kube-controller-manager etcd
+	$(TEST) $(call select,$(INTEGRATION_PROGRAMS)) --no-run
+	@dev/cluster/api-server run $(TEST) $(call select,$(INTEGRATION_PROGRAMS)) -- --test-threads=4
+
+SMOKE_TESTS := keys::two_manifests_give_a_store limits::limits_refuse_and_follow_an_edit failover::the_primarys_pod_is_deleted \
+	failover::the_primarys_process_is_killed rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
+	uninstalling_the_operator_leaves_data_alone
+smoke: ## on kind: create, limits, failover, rollout, lost volume, uninstall
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
+e2e: ## all black-box tests on the kind cluster, with freshly built images
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade,$(call programs_in,e2e))) -- --test-threads=4
 
 # The operator's program among played pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the choices of a run.
-FLEET := PATH=$(KIND_CACHE)/tools:$$PATH KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
-	cargo test --locked -p kvfleet-operator --test fleet -- --nocapture --test-threads=1
+FLEET := $(HELM) KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
+	$(TEST) --test fleet -- --nocapture --test-threads=1
 .PHONY: fleet-programs test-operator test-scale
 fleet-programs:
 	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
-	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || cargo build --locked --quiet --release -p kvfleet-operator
+	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || cargo build --locked --release -p kvfleet-operator
 test-operator: fleet-programs ## the operator killed at every write, RUNS=200 under a perturbed API server, OUTAGE=600 seconds without one, EDITS=300; ONLY=crashes: one part
 	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
 test-scale: fleet-programs ## the operator's memory, processor time, writes and latency with CLUSTERS=500 TENANTS=10000 FOREIGN=5000, over REST=60 seconds
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
 .PHONY: test-clients
-test-clients: ## what uses kvfleet from outside: both clients, REST, every example of docs/api.md, random requests (2 min)
-	cargo build --locked --quiet -p kvfleet-node --bin kvnode
-	cargo test --locked --quiet -p kvfleet-proof --test conformance
+test-clients: ## what uses kvfleet from outside: both clients, REST, every example of docs/api.md, random requests
+	dev/cargo build --bin kvnode
+	$(TEST) --quiet --test conformance
 	clients/tests/run
 
 .PHONY: test-image
 test-image: ## the node's image without Kubernetes: as docs/install.md starts it
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev clients/tests/run test_image.py
 
+.PHONY: test-push test-install
+test-push: ## make push against a registry on loopback; the pulled images run
+	@dev/images/test
+test-install: ## cargo package --workspace; kvnode installed from those packages and from a Git URL serves a put and a get
+	@dev/preflight rust curl fuzz disk=6
+	@dev/test-install
+
 .PHONY: test-arm64
 test-arm64: ## kvnode compiled for arm64; it serves under emulation (root)
 	@dev/images/arm64
 
 # Three processes in network namespaces, under faults. Root is needed; the seeds are printed (KVFLEET_SEED repeats one).
-FAULTS := cargo test --locked -p kvfleet-proof --test faults -- --nocapture --test-threads=1
+FAULTS := $(TEST) --test faults --
 .PHONY: faults test-faults
-faults: ## the proof with real processes, a few rounds of each fault (about 5 min)
-	cargo build --locked --quiet -p kvfleet-node --bin kvnode
-	$(FAULTS)
+faults: ## the proof with real processes, a few rounds of each fault
+	@dev/preflight rust faults
+	dev/cargo build --bin kvnode
+	$(FAULTS) --test-threads=3
 test-faults: ## the whole proof with real processes: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 MiB over one key, tenants of 1 and 4 GiB deleted
-	cargo build --locked --quiet --release -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 $(FAULTS)
+	cargo build --locked --release -p kvfleet-node --bin kvnode
+	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: proof/upgrade-from names the program before. KVFLEET_SEED repeats a round.
-UPGRADE := cargo test --locked -p kvfleet-proof --test upgrade -- --nocapture --test-threads=1
+UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 .PHONY: upgrade test-upgrade test-upgrade-cluster
-upgrade: ## the program before and this one mixed in one group, one round (about 90 s)
-	cargo build --locked --quiet -p kvfleet-node --bin kvnode
+upgrade: ## the program before and this one mixed in one group, one round
+	@dev/preflight rust faults
+	dev/cargo build --bin kvnode
 	$(UPGRADE)
-test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to this version and back, on kind, under load (3 min)
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load probe
+test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to this version and back, on kind, under load
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load probe
 	@dev/images/build before
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
-	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test upgrade -- --nocapture
-test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade` (about 70 min); ROUNDS=n SECONDS=n: others
-	cargo build --locked --quiet --release -p kvfleet-node --bin kvnode
+	@dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture
+test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade`; ROUNDS=n SECONDS=n: others
+	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
 
 # tokio's scheduling can be seeded under this cfg alone, so the simulation has a build of its own.
+SIMULATION := RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/simulation"
 .PHONY: test-simulation
 test-simulation: ## clusters on a simulated machine: SEEDS=2000 tries that many (60), SEED=7 replays one
-	RUSTFLAGS='--cfg tokio_unstable' CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo test --locked --quiet -p kvfleet-node --lib --target-dir $${CARGO_TARGET_DIR:-target}/simulation simulation -- --nocapture
+	$(SIMULATION) CARGO_PROFILE_DEV_OPT_LEVEL=1 dev/expect-tests 1 cargo test --locked -p kvfleet-node --lib raft::tests::simulation:: -- --nocapture
 
 .PHONY: test-nodes bench-volume-loss
 test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
-test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of four nodes that is made for the run (3 min, and its start)
-	cargo test --locked --quiet -p kvfleet-e2e --test nodes --no-run
+test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of four nodes that is made for the run
+	$(TEST) --quiet --test nodes --no-run
 	@export CLUSTER=$(CLUSTER)-nodes; trap dev/cluster/down EXIT; \
 	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
-	  dev/cluster/run cargo test --locked -p kvfleet-e2e --test nodes -- --nocapture
+	  dev/cluster/run $(TEST) --test nodes -- --nocapture
 bench-volume-loss: ## the time from the loss of a pod and its volume to full redundancy, on the kind cluster
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo test --locked -p kvfleet-e2e --test e2e storage::deleted_claims -- --nocapture
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
-.PHONY: probe
-probe:
+.PHONY: probe-image probe
+probe-image:
 	@dev/images/build probe
+probe: probe-image
 	@dev/cluster/load localhost/kvfleet-probe:dev
 
 .PHONY: test-mutations
 test-mutations: ## breaks the code in each way of proof/mutations and expects the named test to fail (MUTANTS='name …' for some)
 	@dev/cluster/build helm
-	@PATH=$(KIND_CACHE)/tools:$$PATH cargo run --locked --quiet -p kvfleet-proof --bin mutations -- $(MUTANTS)
+	@$(HELM) dev/cargo run mutations $(MUTANTS)
 
 # Whatever else runs on the machine is in the figures. The cargo benches go first: they need the disk to themselves.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
 .PHONY: bench bench-beside bench-failover bench-rollouts
-bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point reads: tables, and target/bench.json (about 30 min)
+bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point reads: tables, and target/bench.json
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
@@ -157,51 +200,63 @@ bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point 
 	cargo bench --locked -p kvfleet-node --bench log -- $(abspath $(BUILT)) --json $(abspath target/bench-log.json)
 	cargo bench --locked -p kvfleet-node --bench reads -- $(abspath $(BUILT)) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
-bench-beside: ## puts and gets of this program and of BEFORE=commit, in short turns: what a change costs (about 5 min)
+bench-beside: ## puts and gets of this program and of BEFORE=commit, in short turns: what a change costs
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
-bench-rollouts: ## the time to Ready, and 20 rolling restarts under load (about a minute each; RUNS=3 for fewer)
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin rollouts -- --runs $(or $(RUNS),20)
+bench-rollouts: ## the time to Ready, and 20 rolling restarts under load
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)
 
-bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed (about 10 min)
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin failover
+bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run dev/cargo run failover
 
 .PHONY: bench-tenants
-bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one (about 2 min for each of four)
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin tenants -- $(or $(BARS),thousand edits namespaces uninstalled)
+bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run dev/cargo run tenants $(or $(BARS),thousand edits namespaces uninstalled)
 
 .PHONY: bench-endurance
 bench-endurance: ## the operator's writes beside a load, and a stopped API server, 10 min each; BARS=outage for one
-	@KUBECONFIG=$(OWN_KUBECONFIG) $(MAKE) cluster-up images load install probe
-	@dev/cluster/run cargo run --locked --quiet -p kvfleet-e2e --bin endurance -- $(or $(BARS),writes outage)
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run dev/cargo run endurance $(or $(BARS),writes outage)
 
 .PHONY: features
 features: ## how many rows of docs/features.md work, and what the others lack
-	@cargo run --locked --quiet -p kvfleet-proof --bin features
+	@dev/cargo run features
 
-.PHONY: verify fix
-verify: ## format, lints, import rules, docs, generated files, chart: reads only
+LINT := PATH="$(KIND_CACHE)/lint/bin:$$PATH"
+.PHONY: verify fix lint-openapi
+verify: ## format, lints, import rules, docs, generated files, packages, chart, alerts; changes no file
+	@dev/preflight rust verify disk=5
+	@dev/lint/install
+	@dev/cluster/build helm
 	cargo fmt --all --check
-	cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
-	cargo run --locked --quiet -p kvfleet-proof --bin mutations -- --check
+	$(LINT) dev/lint/scripts
+	$(LINT) python3 dev/lint/scripts_test.py --quiet
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet
 	dev/imports --most node=1,2,0 --most operator=0,0,0
 	dev/messages --check
+	! gofmt -l dev/cluster/tools/coredns | grep .
 	go run github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
-	@cargo deny --version 2> /dev/null | grep -qF " $(CARGO_DENY)" || { echo "installing cargo-deny $(CARGO_DENY) (about 4 min on 2 cores)"; $(INSTALL) cargo-deny@$(CARGO_DENY); }
-	cargo deny --locked --log-level error check bans licenses sources
+	$(HELM) helm lint --quiet --strict charts/kvfleet
+	$(LINT) promtool check rules charts/kvfleet/monitoring/alerts.yaml
+	$(LINT) promtool test rules dev/lint/alerts_test.yaml
+	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
-	RUSTDOCFLAGS='-D warnings' cargo doc --locked --quiet --workspace --no-deps
-	cargo run --locked --quiet -p kvfleet-crds --bin crdgen -- --check
-	@dev/cluster/build helm
-	PATH=$(KIND_CACHE)/tools:$$PATH helm lint --quiet --strict charts/kvfleet
+	dev/cargo package --quiet --no-verify --allow-dirty
+	dev/cargo clippy --all-targets -- -D warnings
+	@# The code that only the simulation and the fuzzer compile. Clippy links nothing, so libFuzzer itself is not built.
+	$(SIMULATION) CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked -p kvfleet-node -p kvfleet-fuzz --features kvfleet-fuzz/libfuzzer --lib --bins --tests -- --cfg fuzzing -D warnings
+	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps
+	dev/cargo run mutations --check
+	dev/cargo run crdgen --check
 fix: ## format, apply lint fixes, write generated files
-	cargo run --locked --quiet -p kvfleet-crds --bin crdgen -- --write
-	cargo clippy --quiet --workspace --all-targets --fix --allow-dirty --allow-staged
+	dev/cargo run crdgen --write
+	dev/cargo clippy --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 	dev/messages --write
+lint-openapi: ## check the OpenAPI document with Redocly (needs npm)
+	@dev/lint-openapi

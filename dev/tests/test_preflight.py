@@ -1,0 +1,69 @@
+"""dev/preflight names what is missing, with its remedy, before anything is built."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+NOBODY = 65534
+
+
+@pytest.fixture
+def checkout():
+    """A copy of the script that any user can read, with a PATH of only the programs that the script itself uses."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        directory.chmod(0o777)
+        for folder in ("dev", "bin"):
+            (directory / folder).mkdir()
+        for script in ("preflight", "env.sh"):
+            shutil.copy(ROOT / "dev" / script, directory / "dev")
+        for program in ("bash", "dirname", "id", "df", "du", "awk", "cut", "timeout"):
+            (directory / "bin" / program).symlink_to(shutil.which(program))
+        yield directory
+
+
+def preflight(checkout, *needs):
+    """Runs the script without root. Returns its exit status and its error lines."""
+    environment = {"PATH": str(checkout / "bin"), "HOME": str(checkout)}
+    user = NOBODY if os.geteuid() == 0 else None
+    result = subprocess.run([checkout / "dev/preflight", *needs], env=environment, user=user, check=False, capture_output=True, text=True)
+    return result.returncode, result.stderr.splitlines()
+
+
+def test_every_missing_tool_is_named_once_with_its_remedy(checkout):
+    status, errors = preflight(checkout, "rust", "python", "verify")
+    assert status == 1
+    assert [error.split()[1] for error in errors] == ["cc", "cargo", "python3", "curl", "gzip", "git", "kill", "go", "flock"]
+    assert all(": install " in error for error in errors), errors
+
+
+@pytest.mark.parametrize(("need", "remedy"), [("cluster", "start Docker, or run this as root"), ("faults", "run this as root")])
+def test_missing_root_is_named(checkout, need, remedy):
+    status, errors = preflight(checkout, need)
+    assert status == 1
+    assert any(remedy in error and "make test" in error for error in errors), errors
+
+
+def test_a_disk_that_is_too_full_is_named(checkout):
+    status, errors = preflight(checkout, "disk=1000000000")
+    assert status == 1
+    assert f"the disk of {checkout}/target has " in errors[0] and "set CARGO_TARGET_DIR" in errors[0]
+
+
+def test_a_target_directory_of_another_user_is_named(checkout):
+    (checkout / "target").mkdir(mode=0o555)
+    status, errors = preflight(checkout, "disk=1")
+    assert status == 1
+    assert "target is not writable" in errors[0]
+
+
+def test_a_failed_download_of_crates_is_named(tmp_path):
+    environment = {**os.environ, "CARGO_HOME": str(tmp_path), "CARGO_NET_OFFLINE": "true"}
+    result = subprocess.run([ROOT / "dev/preflight", "rust"], env=environment, check=False, capture_output=True, text=True)
+    assert result.returncode == 1
+    assert "the download of the crates did not finish" in result.stderr and "run the same command again" in result.stderr

@@ -10,10 +10,21 @@ concurrency:
 jobs:
   all:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0}   # `make upgrade` may build an older commit
-      - uses: actions/setup-go@v6
-        with: {go-version: '1.26', cache: false}
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/run
+        with: {fetch-depth: 0}   # the chart and upgrade tests use older commits
+      - id: setup
+        uses: ./.github/actions/setup
+      # Incremental build data would exceed the size limit of the cache.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CARGO_INCREMENTAL=0 .ci/run
+      - if: github.event_name == 'push'
+        run: sudo chown -R "$USER" ~/.cache ~/.cargo
+      - if: github.event_name == 'push'
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            ~/.cache/kvfleet-ci
+            ~/.cache/kvfleet-kind
+            ~/.cargo/registry
+          key: ${{ steps.setup.outputs.cache-key }}

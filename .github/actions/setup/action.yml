@@ -1,0 +1,28 @@
+name: Set up
+description: Go, micromamba, disk space, and the cache of crates, tools and build output.
+runs:
+  using: composite
+  steps:
+    # The builds need more space than a runner has free.
+    - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/ghc
+      shell: bash
+    - run: rustup toolchain install
+      shell: bash
+    - uses: actions/setup-go@v6
+      with: {go-version: '1.26', cache: false}
+    - uses: mamba-org/setup-micromamba@v2
+      with: {init-shell: none}
+    # A cache entry cannot change, so each commit has its own key and starts from the newest entry with the same dependencies.
+    - id: cache
+      uses: actions/cache/restore@v4
+      with:
+        path: |
+          ~/.cache/kvfleet-ci
+          ~/.cache/kvfleet-kind
+          ~/.cargo/registry
+        key: ci-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}-${{ github.sha }}
+        restore-keys: ci-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}-
+outputs:
+  cache-key:
+    description: The key under which to save the cache.
+    value: ${{ steps.cache.outputs.cache-primary-key }}

@@ -1,0 +1,23 @@
+# The checks that are too long for every commit.
+name: nightly
+on:
+  schedule: [{cron: '17 2 * * *'}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-all, test-mutations, test-nodes, test-upgrade-cluster, lint-openapi]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0}   # the chart and upgrade tests use older commits
+      - uses: ./.github/actions/setup
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/setup
+      # The cached target directory supplies the compiled dependencies.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CARGO_INCREMENTAL=0 "CARGO_TARGET_DIR=$HOME/.cache/kvfleet-ci/target" make "$TARGET"
+        env:
+          TARGET: ${{ matrix.target }}

@@ -3,11 +3,17 @@
 //! The test stands outside, on the bridge's address `.1`, and reaches every member whatever is cut between them: so a member that is cut off
 //! from the others can still be asked. Cuts are nft rules at the receiving member, by sender, so that each direction can be cut alone.
 
-use std::net::Ipv4Addr;
+use std::{
+    net::Ipv4Addr,
+    sync::{Mutex, PoisonError},
+};
 
 use anyhow::{Context, Result, bail};
 
 use super::tool;
+
+/// Held while a network is created: its subnet looks free until an interface has an address in it.
+static CREATION: Mutex<()> = Mutex::new(());
 
 /// Namespaces and bridge; gone when dropped.
 #[derive(Debug)]
@@ -23,6 +29,7 @@ impl Network {
     /// # Errors
     /// When the caller is not root, or `ip` or `nft` fail.
     pub(super) fn new(name: &str, members: usize) -> Result<Self> {
+        let _creating = CREATION.lock().unwrap_or_else(PoisonError::into_inner);
         let network = Network {
             name: name.to_owned(),
             subnet: free_subnet()?,
@@ -37,24 +44,27 @@ impl Network {
         let hub = self.hub();
         let outside = self.outside();
         let ip = |line: String| tool::run("ip", &line.split(' ').collect::<Vec<_>>());
+        // Not `ip -n`: it copies the mount namespace, and the copy would keep another fleet's volume mounted across a power cut.
+        let ip_in = |namespace: &str, line: &str| {
+            let line = format!("--net=/run/netns/{namespace} ip {line}");
+            tool::run("nsenter", &line.split(' ').collect::<Vec<_>>())
+        };
         ip(format!("netns add {hub}"))?;
-        ip(format!("-n {hub} link add bridge type bridge"))?;
-        ip(format!("-n {hub} link set bridge up"))?;
+        ip_in(&hub, "link add bridge type bridge")?;
+        ip_in(&hub, "link set bridge up")?;
         ip(format!("link add {outside} type veth peer name outside netns {hub}"))?;
-        ip(format!("-n {hub} link set outside master bridge up"))?;
+        ip_in(&hub, "link set outside master bridge up")?;
         let [a, b, c] = self.subnet;
         ip(format!("addr add {a}.{b}.{c}.1/24 dev {outside}"))?;
         ip(format!("link set {outside} up"))?;
         for number in 0..self.members {
             let namespace = self.namespace(number);
             ip(format!("netns add {namespace}"))?;
-            ip(format!(
-                "-n {namespace} link add eth0 type veth peer name member{number} netns {hub}"
-            ))?;
-            ip(format!("-n {hub} link set member{number} master bridge up"))?;
-            ip(format!("-n {namespace} addr add {}/24 dev eth0", self.address(number)))?;
-            ip(format!("-n {namespace} link set eth0 up"))?;
-            ip(format!("-n {namespace} link set lo up"))?;
+            ip_in(&namespace, &format!("link add eth0 type veth peer name member{number} netns {hub}"))?;
+            ip_in(&hub, &format!("link set member{number} master bridge up"))?;
+            ip_in(&namespace, &format!("addr add {}/24 dev eth0", self.address(number)))?;
+            ip_in(&namespace, "link set eth0 up")?;
+            ip_in(&namespace, "link set lo up")?;
             self.nft(number, "add table ip cut")?;
             self.nft(number, "add set ip cut senders { type ipv4_addr; }")?;
             self.nft(number, "add chain ip cut input { type filter hook input priority 0; }")?;

@@ -3,7 +3,11 @@
 //! `EXT4_IOC_SHUTDOWN` without a log flush stops the file system at once: what is in the page cache and in the journal's memory never reaches the
 //! image. It is called by a program of a few lines of C, because the workspace forbids `unsafe` and a C compiler is there anyway (it links Rust).
 
-use std::{fs::File, path::Path};
+use std::{
+    fs::File,
+    path::Path,
+    sync::{Mutex, PoisonError},
+};
 
 use anyhow::{Context, Result};
 
@@ -11,6 +15,9 @@ use super::tool;
 
 /// Holds a log, a store and their spares many times over; the image is sparse.
 const SIZE: u64 = 2 << 30;
+
+/// Held while an image is attached: `losetup` finds a free device and claims it in two steps.
+static LOOP_DEVICES: Mutex<()> = Mutex::new(());
 
 /// A mounted image; unmounted and detached when dropped.
 #[derive(Debug)]
@@ -38,7 +45,10 @@ impl Volume {
         File::create(&image)?.set_len(SIZE)?;
         let lazy = "lazy_itable_init=1,lazy_journal_init=1,nodiscard";
         tool::run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", lazy, &image])?;
-        let device = tool::run("losetup", &["--find", "--show", &image]).context("a loop device (this needs root)")?;
+        let device = {
+            let _attaching = LOOP_DEVICES.lock().unwrap_or_else(PoisonError::into_inner);
+            tool::run("losetup", &["--find", "--show", &image]).context("a loop device (this needs root)")?
+        };
         let volume = Volume {
             power,
             device: device.trim().to_owned(),

@@ -10,6 +10,7 @@ pub mod history;
 pub mod linearizability;
 pub mod mutation;
 pub mod nemesis;
+pub mod time_limit;
 pub mod verdict;
 
 pub use kvfleet_local_cluster::fleet;

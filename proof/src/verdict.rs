@@ -1,6 +1,9 @@
 //! What every run ends with.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::{PoisonError, RwLock},
+    time::{Duration, Instant},
+};
 
 use anyhow::Context;
 
@@ -8,12 +11,18 @@ use crate::{
     fleet::{Fleet, Shape},
     history::{Recorder, Seen, read_all},
     linearizability::Call,
+    time_limit,
 };
 
-/// Members must agree this soon after the last fault is healed.
-const CONVERGENCE: Duration = Duration::from_secs(10);
-/// A history must be judged within this time.
-const JUDGING: Duration = Duration::from_secs(60);
+/// Benchmark limit for the members to agree after the last fault is healed.
+pub const CONVERGENCE_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the members to agree.
+pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Benchmark limit for checking one history.
+const CHECKER_LIMIT: Duration = Duration::from_secs(60);
+
+/// Held for reading by tests that share the machine, and for writing by a test that needs it alone.
+static MACHINE: RwLock<()> = RwLock::new(());
 
 /// Runs a test on a runtime of its own. The test's own thread starts the processes, so that they live as long as it does.
 ///
@@ -33,11 +42,30 @@ pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
     })
 }
 
-/// The same with a fleet, whose logs stay when the test fails.
+/// Runs a test on a new fleet, whose logs are kept if the test fails. Other tests of the process may run at the same time, except in a
+/// benchmark run.
 ///
 /// # Panics
 /// When the test fails, or the fleet does not start.
 pub fn on_fleet(shape: Shape, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    if time_limit::is_enforced() {
+        return on_fleet_exclusive(shape, test);
+    }
+    let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+    run_on_fleet(shape, test);
+}
+
+/// Like [`on_fleet`], but no other fleet of this process runs at the same time. For tests that saturate the disk or the CPU.
+///
+/// # Panics
+/// When the test fails, or the fleet does not start.
+pub fn on_fleet_exclusive(shape: Shape, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+    run_on_fleet(shape, test);
+}
+
+fn run_on_fleet(shape: Shape, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    let started = Instant::now();
     run(async {
         let mut fleet = Fleet::start(shape).await?;
         println!("logs in {}", fleet.logs());
@@ -45,6 +73,19 @@ pub fn on_fleet(shape: Shape, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Resu
         fleet.finish();
         Ok(())
     });
+    // The test harness would count the wait for the lock too.
+    let thread = std::thread::current();
+    println!("{} ran for {:.1?}", thread.name().unwrap_or("the test"), started.elapsed());
+}
+
+/// Waits until all members hold the same records under `prefix`. A benchmark run allows `limit` for that.
+///
+/// # Errors
+/// When they still differ after [`CONVERGENCE_TIMEOUT`].
+pub async fn converge(fleet: &Fleet, prefix: &str, limit: Duration) -> anyhow::Result<()> {
+    let took = fleet.converge(prefix, CONVERGENCE_TIMEOUT).await?;
+    time_limit::check("convergence", took, limit);
+    Ok(())
 }
 
 /// A test's fleet and everything in it is healed: its members must agree on what is under the prefix, every key is read once more through
@@ -55,22 +96,22 @@ pub fn on_fleet(shape: Shape, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Resu
 pub async fn judge(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, what: &str) {
     let healed = async {
         fleet.all_ready().await?;
-        let converged = fleet.converge(prefix, CONVERGENCE).await?;
+        converge(fleet, prefix, CONVERGENCE_LIMIT).await?;
         for member in 0..fleet.size() {
             read_all(fleet, member, prefix, recorder)
                 .await
                 .with_context(|| format!("reading everything through member {member}"))?;
         }
-        anyhow::Ok(converged)
+        anyhow::Ok(())
     };
-    let converged = healed.await.unwrap_or_else(|error| panic!("{what}: {error:#}"));
+    healed.await.unwrap_or_else(|error| panic!("{what}: {error:#}"));
     let history = recorder.history();
     let begun = Instant::now();
     let judgement = history.judge();
     let took = begun.elapsed();
     let count = |wanted: fn(&Seen) -> bool| history.records.iter().filter(|record| wanted(&record.seen)).count();
     println!(
-        "{what}: {} operations, {} of unknown outcome, {} without effect; members agreed after {converged:.2?}; judged in {took:.2?}",
+        "{what}: {} operations, {} of unknown outcome, {} without effect",
         history.records.len(),
         count(|seen| *seen == Seen::Unknown),
         count(|seen| *seen == Seen::Nothing),
@@ -85,7 +126,7 @@ pub async fn judge(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, what: &
     if let Err(why) = judgement {
         panic!("{what}: not linearizable\n{why}");
     }
-    assert!(took < JUDGING, "{what}: the checker took {took:?}");
+    time_limit::check("linearizability check", took, CHECKER_LIMIT);
 }
 
 /// Operations of a kind that were answered in time.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{Answer, Call, Condition, Counterexample, Operation, Value, Verdict, check};
-use crate::dice::Dice;
+use crate::{dice::Dice, time_limit};
 
 /// An operation on the key `k`, from one time to another.
 fn operation(client: u32, called: u64, answered: u64, call: Call, answer: Answer) -> Operation {
@@ -226,13 +226,12 @@ fn simulated(seed: u64, count: usize, clients: u32, keys: u64) -> Vec<Operation>
 }
 
 #[test]
-fn twenty_thousand_operations_take_seconds() {
+fn a_large_linearizable_history_is_accepted() {
     let history = simulated(11, 25_000, 32, 8);
     let begun = Instant::now();
     legal(&history);
-    let took = begun.elapsed();
-    println!("{} operations of 32 clients on keys of about 370: {took:?}", history.len());
-    assert!(took < Duration::from_secs(60), "{took:?}");
+    let what = format!("check of {} operations by 32 clients", history.len());
+    time_limit::check(&what, begun.elapsed(), Duration::from_secs(60));
 }
 
 /// The twin of the test above: one wrong answer among many is found wherever it is.

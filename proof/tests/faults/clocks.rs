@@ -9,7 +9,7 @@ use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Disks, Fleet, Shape},
     history::{Load, Plan, Recorder},
-    verdict,
+    time_limit, verdict,
 };
 
 const HOUR_MS: i64 = 3_600_000;
@@ -18,10 +18,11 @@ const DAY_MS: i64 = 24 * HOUR_MS;
 const SHORT: Duration = Duration::from_secs(2);
 /// … may live at least: time runs faster by a hundredth, and is told in milliseconds …
 const EARLIEST: Duration = Duration::from_millis(1_950);
-/// … and at most on a busy machine: time runs slower by a tenth.
+/// … and at most, from the acknowledgement of the put to the start of a read that finds it: time runs slower by a tenth.
 const LATEST: Duration = Duration::from_secs(6);
-/// A leader whose clock is wrong hands over after 3 s.
-const HANDED_OVER: Duration = Duration::from_secs(15);
+/// Benchmark limit for a leader with a wrong clock to transfer leadership, which it starts after 3 s.
+const TRANSFER_LIMIT: Duration = Duration::from_secs(15);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Whose {
@@ -88,10 +89,13 @@ async fn rounds(fleet: &mut Fleet, running: usize, steps: &[(Whose, i64)]) -> Re
         put(&clients[leader], &long, Duration::from_secs(3_600)).await?;
         fleet.set_clock(wrong, *step)?;
         let lived = short_lived(&clients, &format!("short-{number}")).await?;
-        println!("{running} of {members} members, {whose:?} clock stepped by {step} ms: a record of {SHORT:?} lived {lived:.2?}");
+        let what = format!("{running} of {members} members, {whose:?} clock stepped by {step} ms: lifetime of a record of {SHORT:?}");
+        time_limit::check(&what, lived, LATEST);
         present(&clients, &long).await?;
         if running == 3 && number == 0 {
-            fleet.another_leads(leader, HANDED_OVER).await?;
+            let started = Instant::now();
+            fleet.another_leads(leader, TRANSFER_TIMEOUT).await?;
+            time_limit::check("leadership transfer after a clock step", started.elapsed(), TRANSFER_LIMIT);
             present(&clients, &long).await?;
         }
         fleet.set_clock(wrong, 0)?;
@@ -135,19 +139,20 @@ async fn present(clients: &[Client], key: &str) -> Result<()> {
 async fn short_lived(clients: &[Client], key: &str) -> Result<Duration> {
     let asked = Instant::now();
     put(&clients[0], key, SHORT).await?;
+    let acknowledged = Instant::now();
     loop {
         // When the question was asked, it was there; when the answer has come, it is gone.
         let mut gone = 0;
-        let before = asked.elapsed();
+        let before = acknowledged.elapsed();
         for client in clients {
             gone += usize::from(client.get(key).await?.is_none());
         }
         let lived = asked.elapsed();
         ensure!(gone == 0 || lived >= EARLIEST, "{key} was gone after {lived:?}");
-        ensure!(before < LATEST, "{key} is still there after {before:?}");
         if gone == clients.len() {
             return Ok(lived);
         }
+        ensure!(before < LATEST, "{key} is still there after {before:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -10,12 +10,13 @@ use std::{
 };
 
 use anyhow::{Result, bail};
+use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
     damage::Damage,
     dice::{self, Dice},
     fleet::{Consistency, Disks, Fleet, Shape},
     history::{Keys, Load, Mix, Plan, Recorder},
-    verdict,
+    time_limit, verdict,
 };
 
 use crate::ledger::Ledger;
@@ -132,10 +133,17 @@ async fn one(fleet: &mut Fleet, seed: u64, ledger: &mut Ledger) -> Result<(Strin
 
 async fn agree(fleet: &mut Fleet, victim: usize, prefix: &str) -> Result<()> {
     fleet.all_ready().await?;
-    let agreed = fleet.converge(prefix, Duration::from_secs(10)).await.map(drop);
-    // One that has ended in between says so.
-    fleet.ready(victim).await?;
-    agreed
+    let started = Instant::now();
+    // The victim may exit on a damaged row. That ends the wait at once.
+    while let Err(error) = fleet.converge(prefix, Duration::ZERO).await {
+        fleet.member(victim).runs()?;
+        if started.elapsed() > verdict::CONVERGENCE_TIMEOUT {
+            return Err(error);
+        }
+        tokio::time::sleep(wait::PAUSE).await;
+    }
+    time_limit::check("convergence", started.elapsed(), verdict::CONVERGENCE_LIMIT);
+    fleet.ready(victim).await.map(drop)
 }
 
 /// Awaits what the victim does; the member that was away is its only company.

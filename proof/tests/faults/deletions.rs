@@ -16,16 +16,14 @@ use kvfleet_client::data::PutOptions;
 use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Consistency, Disks, Fleet, Shape},
-    verdict,
+    time_limit, verdict,
 };
 
 const MIB: u64 = 1 << 20;
 /// For what takes seconds on a quiet machine.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// The other tenant's writes may take this long at most, on a machine that does nothing else: judged with `KVFLEET_DELETIONS`.
-const BAR: Duration = Duration::from_millis(100);
-/// Without it the figure is printed, and what no busy machine explains fails.
-const LOOSE_BAR: Duration = Duration::from_secs(5);
+/// Benchmark limit for a write of the other tenant.
+const WRITE_LIMIT: Duration = Duration::from_millis(100);
 /// So many clients of the other tenant, spread over the members.
 const WRITERS: usize = 6;
 
@@ -40,7 +38,7 @@ struct Doomed {
 #[test]
 fn a_tenant_of_values_of_a_megabyte_is_deleted_beside_another() {
     delete(Doomed {
-        rows: if judged() { 1_000 } else { 352 },
+        rows: if is_full_size() { 1_000 } else { 352 },
         bytes: MIB,
         memory: memory(),
     });
@@ -49,19 +47,19 @@ fn a_tenant_of_values_of_a_megabyte_is_deleted_beside_another() {
 #[test]
 fn a_tenant_of_values_of_four_megabytes_is_deleted_beside_another() {
     delete(Doomed {
-        rows: if judged() { 1_001 } else { 88 },
+        rows: if is_full_size() { 1_001 } else { 88 },
         bytes: 4 * MIB,
         memory: memory(),
     });
 }
 
-fn judged() -> bool {
+fn is_full_size() -> bool {
     std::env::var_os("KVFLEET_DELETIONS").is_some()
 }
 
 /// Less than the tenant has in either round, and enough for a member: its bounds on bodies, frames, rows and memtables come to almost as much.
 fn memory() -> u64 {
-    if judged() { 512 * MIB } else { 320 * MIB }
+    if is_full_size() { 512 * MIB } else { 320 * MIB }
 }
 
 fn delete(doomed: Doomed) {
@@ -73,7 +71,7 @@ fn delete(doomed: Doomed) {
             .to_owned(),
         ..Shape::three(Disks::Shared)
     };
-    verdict::on_fleet(shape, async |fleet| {
+    verdict::on_fleet_exclusive(shape, async |fleet| {
         let begun = Instant::now();
         fill(fleet, doomed, seed).await?;
         println!("{doomed:?} written in {:.1?}", begun.elapsed());
@@ -92,7 +90,7 @@ fn delete(doomed: Doomed) {
         let peaks = fleet.members.iter().map(|member| member.memory.as_ref().context("a limit")?.peak());
         let peaks = peaks.collect::<Result<Vec<_>>>()?;
         println!(
-            "deleted in {:.1?} beside {} writes, the slowest took {slowest:.1?}; {:?} MiB of memory at most, the page cache included",
+            "deleted in {:.1?} beside {} writes; {:?} MiB of memory at most, the page cache included",
             deleted.elapsed(),
             kept.len(),
             peaks.iter().map(|peak| peak / MIB).collect::<Vec<_>>(),
@@ -104,13 +102,9 @@ fn delete(doomed: Doomed) {
             fleet.start_member(number)?;
         }
         fleet.all_ready().await?;
-        fleet.converge("", Duration::from_secs(20)).await?;
+        verdict::converge(fleet, "", Duration::from_secs(20)).await?;
         holds(fleet, &kept).await?;
-        let allowed = if judged() { BAR } else { LOOSE_BAR };
-        ensure!(
-            slowest <= allowed,
-            "a write of another tenant took {slowest:?}, more than {allowed:?}"
-        );
+        time_limit::check("slowest write of the other tenant", slowest, WRITE_LIMIT);
         Ok(())
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Disks, Fleet, Shape},
@@ -13,6 +13,8 @@ use kvfleet_proof::{
 
 /// Freezes that one history holds.
 const PER_HISTORY: usize = 10;
+/// Timeout for the other members to elect a leader and accept writes.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// covers row 92
 #[test]
@@ -49,8 +51,8 @@ async fn several(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
     let mut readers = Load::start(fleet, &readers, &dice.fork(0), &recorder)?;
     let mut writers = Load::start(fleet, &writers, &dice.fork(1), &recorder)?;
     let mut replaced = 0;
-    for _ in 0..freezes {
-        writers.more(100).await?;
+    writers.more(100).await?;
+    for number in 0..freezes {
         let leader = fleet.leader().await?;
         fleet.member(leader).process()?.signal("STOP")?;
         // Until the others have elected one of themselves and taken writes: only then is there anything newer to miss.
@@ -60,10 +62,14 @@ async fn several(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let limit = dice.between(Duration::from_millis(1_500), Duration::from_secs(4));
+        // Every second freeze lasts until then, however slow the machine is. The others may end during the election.
+        let random = dice.between(Duration::from_millis(1_500), Duration::from_secs(4));
+        let limit = if number % 2 == 0 { FAILOVER_TIMEOUT } else { random };
         replaced += usize::from(tokio::time::timeout(limit, elected).await.is_ok());
         fleet.member(leader).process()?.signal("CONT")?;
         readers.more(50).await?;
+        writers.more(100).await?;
+        restart_after_disk_timeout(fleet, leader).await?;
     }
     readers.stop().await?;
     writers.stop().await?;
@@ -75,5 +81,19 @@ async fn several(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
     );
     let what = format!("seed {seed}: {freezes} freezes, {replaced} with another leader's writes in between, {reads} reads");
     verdict::judge(fleet, &prefix, &recorder, &what).await;
+    Ok(())
+}
+
+/// Restarts a member that has exited because it was stopped for over 3 s during a flush, which it cannot tell from a hung disk.
+async fn restart_after_disk_timeout(fleet: &mut Fleet, number: usize) -> Result<()> {
+    let member = fleet.member(number);
+    if let Some(status) = member.process()?.ended()? {
+        let log = member.said();
+        let is_disk_timeout = log.lines().rev().take(5).any(|line| line.contains("the disk hangs"));
+        ensure!(is_disk_timeout, "member {number} exited with {status}");
+        member.take()?;
+        fleet.start_member(number)?;
+        fleet.ready(number).await?;
+    }
     Ok(())
 }

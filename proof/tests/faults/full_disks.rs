@@ -12,7 +12,7 @@ use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Disks, Fleet, Member, Shape},
-    verdict,
+    time_limit, verdict,
 };
 
 /// For what takes a second on a quiet machine.
@@ -102,11 +102,10 @@ fn below_the_reserve_growth_is_refused_and_comes_back_by_itself() {
 
         make_room(fleet)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
-        println!("writes came back {took:.2?} after there was room");
-        ensure!(took < Duration::from_secs(5), "writes came back only after {took:?}");
+        time_limit::check("first write after space was freed", took, Duration::from_secs(5));
         written.insert("after".to_owned(), b"v".to_vec());
         holds(&clients, &written).await?;
-        fleet.converge("", Duration::from_secs(10)).await?;
+        verdict::converge(fleet, "", verdict::CONVERGENCE_LIMIT).await?;
         fleet.all_run()
     });
 }
@@ -149,7 +148,7 @@ fn a_disk_that_is_full_to_the_last_byte_loses_nothing_acknowledged() {
         written.insert("after".to_owned(), b"v".to_vec());
         fleet.all_ready().await?;
         holds(&clients, &written).await?;
-        fleet.converge("", Duration::from_secs(20)).await?;
+        verdict::converge(fleet, "", Duration::from_secs(20)).await?;
         fleet.all_run()?;
         // What was said and what is on the disk are the same after a restart, too.
         fleet.members.iter_mut().try_for_each(Member::kill)?;

@@ -8,7 +8,7 @@ use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Disks, Fleet, Shape},
     history::{Load, Mix, Plan, Recorder, Seen},
-    verdict,
+    time_limit, verdict,
 };
 
 /// How long the others may take to go on, and a process to notice that its disk hangs.
@@ -34,25 +34,23 @@ struct Gap {
 }
 
 #[test]
-fn a_killed_leader_costs_at_most_a_second_and_a_half() {
+fn writes_resume_after_the_leader_is_killed() {
     measure(Way::Killed, Duration::from_millis(1_500));
 }
 
 #[test]
-fn a_leader_that_is_told_to_go_costs_a_tenth_of_a_second() {
+fn a_terminated_leader_transfers_leadership_and_writes_resume() {
     measure(Way::Terminated, Duration::from_millis(100));
 }
 
 #[test]
-fn a_leader_whose_disk_freezes_costs_at_most_five_seconds_and_ends() {
+fn a_leader_whose_disk_freezes_exits_and_writes_resume() {
     measure(Way::DiskFrozen, Duration::from_secs(5));
 }
 
-/// The bar is for the 99th percentile, and for a run of its own on an idle machine: with `KVFLEET_GAPS` it is judged, without it the figures are
-/// printed and twice the bar (and at least a second more) is allowed.
-fn measure(way: Way, bar: Duration) {
+/// Runs `KVFLEET_GAPS` failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
+fn measure(way: Way, limit: Duration) {
     let runs = dice::count("KVFLEET_GAPS", 3);
-    let judged = std::env::var_os("KVFLEET_GAPS").is_some();
     let seed = dice::seed();
     println!("{way:?}: KVFLEET_SEED={seed}");
     let disks = if way == Way::DiskFrozen { Disks::Volumes } else { Disks::Shared };
@@ -71,22 +69,19 @@ fn measure(way: Way, bar: Duration) {
         let silences: Vec<Duration> = gaps.iter().map(|gap| gap.silence).collect();
         let slowest: Vec<Duration> = gaps.iter().map(|gap| gap.slowest).collect();
         println!(
-            "{way:?}, {runs} runs: largest gap between acknowledged writes p50 {} p99 {} max {} (bar {bar:?}); slowest answer p50 {} max {}",
+            "{way:?}, {runs} runs: largest gap between acknowledged writes p50 {} max {}; slowest answer p50 {} max {}",
             shown(&silences, 50),
-            shown(&silences, 99),
             shown(&silences, 100),
             shown(&slowest, 50),
             shown(&slowest, 100),
         );
         verdict::judge(fleet, "gap-", &recorder, &format!("{way:?}")).await;
-        let allowed = if judged { bar } else { bar * 2 + Duration::from_secs(1) };
-        ensure!(at(silences, 99) <= allowed, "{way:?}: the largest gap is above {allowed:?}");
+        time_limit::check(&format!("{way:?}: p99 of the largest gap"), at(silences, 99), limit);
         Ok(())
     });
 }
 
 async fn one(fleet: &mut Fleet, way: Way, dice: &Dice, recorder: &Recorder) -> Result<Gap> {
-    let leader = fleet.leader().await?;
     let begun = recorder.now();
     let prefix = format!("gap-{begun}");
     // Every member has writers, the leader's too: its clients are the ones whose requests are in flight when it goes. Nothing is ever left to this
@@ -98,6 +93,7 @@ async fn one(fleet: &mut Fleet, way: Way, dice: &Dice, recorder: &Recorder) -> R
     };
     let mut load = Load::start(fleet, &plan, dice, recorder)?;
     load.more(300).await?;
+    let leader = fleet.leader().await?;
     // It may have led, and frozen, in an earlier run.
     let said = fleet.member(leader).said().len();
     let struck = recorder.now();
@@ -117,7 +113,12 @@ async fn one(fleet: &mut Fleet, way: Way, dice: &Dice, recorder: &Recorder) -> R
     let ended = recorder.now();
     match way {
         Way::Killed => {}
-        Way::Terminated => drop(fleet.member(leader).take()?.wait()?),
+        Way::Terminated => {
+            let status = fleet.member(leader).take()?.wait()?;
+            ensure!(status.success(), "after SIGTERM the leader exited with {status}");
+            let log = fleet.member(leader).said().split_off(said);
+            ensure!(log.contains("leadership handed over"), "no leadership transfer in the log:\n{log}");
+        }
         Way::DiskFrozen => {
             // The kernel lets go of its threads only when the disk answers again; what they were told stays.
             wait::until(PATIENCE, async || {
@@ -144,6 +145,7 @@ async fn one(fleet: &mut Fleet, way: Way, dice: &Dice, recorder: &Recorder) -> R
     acknowledged.sort_unstable();
     let silence = acknowledged.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX);
     let slowest = run.iter().map(|record| record.answered - record.called).max().unwrap_or(0);
+    ensure!(Duration::from_nanos(slowest) < plan.timeout, "{way:?}: a request timed out");
     Ok(Gap {
         silence: Duration::from_nanos(silence),
         slowest: Duration::from_nanos(slowest),

@@ -48,7 +48,7 @@ fn used(folder: &Path) -> Result<u64> {
 fn overwriting_one_key_fills_no_volume() {
     let overwrites = dice::count("KVFLEET_OVERWRITES", 500);
     let most = MOST.min((overwrites * VALUE) as u64 * 3 / 4);
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
+    verdict::on_fleet_exclusive(Shape::three(Disks::Shared), async |fleet| {
         let begun = Instant::now();
         let writers = (0..WRITERS).map(|writer| {
             let client = fleet.client(writer % 3, REQUEST);

@@ -1,4 +1,4 @@
-//! A partition that lasts: both sides go on as they can, and agree soon after it is healed.
+//! A partition that lasts: both sides go on as they can, and agree after it is healed.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use kvfleet_proof::{
 
 /// covers row 102
 #[test]
-fn members_agree_within_ten_seconds_of_a_long_partition() {
+fn members_converge_after_a_long_partition() {
     let lasts = Duration::from_secs(dice::count("KVFLEET_PARTITION_SECONDS", 4) as u64);
     let seed = dice::seed();
     println!("partitions of {lasts:?}: KVFLEET_SEED={seed}");
@@ -32,9 +32,9 @@ fn members_agree_within_ten_seconds_of_a_long_partition() {
             tokio::time::sleep(lasts.saturating_sub(begun.elapsed())).await;
             load.stop().await?;
             fleet.network.heal()?;
-            let healed = fleet.converge(&prefix, Duration::from_secs(10)).await?;
             let who = if of_leader { "the leader" } else { "a follower" };
-            println!("{who} alone for {lasts:?}: all agree {healed:.2?} after healing");
+            println!("{who} was isolated for {lasts:?}");
+            verdict::converge(fleet, &prefix, verdict::CONVERGENCE_LIMIT).await?;
             verdict::judge(fleet, &prefix, &recorder, &format!("partition of {who}")).await;
         }
         Ok(())

@@ -34,4 +34,7 @@ pub mod shares;
 pub mod standalone;
 pub mod state;
 pub mod storage;
+#[cfg(test)]
+#[path = "../../proof/src/time_limit.rs"]
+mod time_limit;
 pub mod tls;

@@ -23,6 +23,8 @@ use serde_json::json;
 mod place;
 #[path = "cluster/runtime.rs"]
 mod runtime;
+#[path = "../../proof/src/time_limit.rs"]
+mod time_limit;
 #[path = "cluster/volumes.rs"]
 mod volumes;
 
@@ -141,9 +143,13 @@ async fn volumes_of_others_start_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn one_replica_is_active_and_a_released_lease_is_taken_at_once() -> Result<()> {
+async fn one_replica_is_active_and_a_released_lease_is_taken_before_it_expires() -> Result<()> {
     let place = Place::new("cluster").await?;
-    let first = place.operate();
+    // The lease outlasts every timeout of this test, so the second replica gets it only if the first one releases it.
+    let first = place.operate_with(Config {
+        lease_duration: Duration::from_secs(300),
+        ..place.config()
+    });
     place.until_lease("one").await?;
     let second = place.operate_with(Config {
         pod_name: "two".to_owned(),
@@ -153,8 +159,7 @@ async fn one_replica_is_active_and_a_released_lease_is_taken_at_once() -> Result
     let begun = std::time::Instant::now();
     first.stop().await?;
     place.until_lease("two").await?;
-    // Had it not been released, the second would have waited 12 s.
-    ensure!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    time_limit::check("takeover of a released lease", begun.elapsed(), Duration::from_secs(8));
     second.stop().await
 }
 

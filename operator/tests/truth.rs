@@ -27,6 +27,8 @@ use serde_json::{Value, json};
 
 #[path = "support/place.rs"]
 mod place;
+#[path = "../../proof/src/time_limit.rs"]
+mod time_limit;
 
 use place::{Operator, Place, claim_labels, member_labels};
 
@@ -280,7 +282,7 @@ async fn why_a_pod_is_not_made_is_said_in_the_words_of_its_controller() -> Resul
     let begun = std::time::Instant::now();
     let words = ["prod-s0-0, prod-s0-1, prod-s0-2: create Pod prod-s0-0"];
     place.until_cluster(ConditionType::DEGRADED, "PodBlocked", &words).await?;
-    ensure!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    time_limit::check("PodBlocked in status", begun.elapsed(), Duration::from_secs(10));
     operator.stop().await
 }
 

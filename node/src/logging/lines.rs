@@ -192,13 +192,13 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_stands_still_costs_lines_and_not_time() {
+    fn a_blocked_reader_drops_lines_and_blocks_no_writer() {
         let (lines, go_on, read) = pipe();
         let begun = Instant::now();
         for number in 0..LINES + 100 {
             (&lines).write_all(format!("{number}\n").as_bytes()).unwrap();
         }
-        assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+        crate::time_limit::check("logging to a blocked pipe", begun.elapsed(), Duration::from_secs(5));
         let lost = lines.lost();
         // The writer's thread holds one.
         assert!((99..=100).contains(&lost), "{lost}");

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::{
     http::{Answer, Tenant, get, request},
     member::{Member, eventually, free_ports, kvnode, parts},
+    time_limit,
 };
 
 fn call((address, demo): &(SocketAddr, Tenant), method: &str, body: &[u8]) -> Answer {
@@ -39,7 +40,7 @@ fn the_pasted_curl_line_works_and_sigterm_ends_well() {
     assert!(std::path::Path::new(data).exists(), "{data}");
     let (status, took) = member.end();
     assert_eq!(status.code(), Some(0));
-    assert!(took < Duration::from_secs(5), "{took:?}");
+    time_limit::check("shutdown of a dev member", took, Duration::from_secs(5));
     assert!(!std::path::Path::new(data).exists(), "{data} is still there");
 }
 
@@ -150,7 +151,7 @@ fn a_second_process_on_the_same_data_waits_and_may_be_ended() {
     };
     let (status, took) = waiting("second").end();
     assert_eq!(status.code(), Some(0));
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    time_limit::check("shutdown while waiting for the data directory", took, Duration::from_secs(2));
 
     let mut third = waiting("third");
     first.kill();

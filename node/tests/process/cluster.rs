@@ -11,6 +11,7 @@ use std::{
 use crate::{
     http::{Answer, Tenant, administer, get, is_ready, request, tls},
     member::{Member, eventually, free_ports},
+    time_limit,
 };
 
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -201,8 +202,10 @@ struct Seen {
 /// covers row 55
 #[test]
 fn sigterm_on_the_leader_under_load_fails_no_request() {
-    let mut cluster = Cluster::with(&[("KVNODE_DRAIN_DELAY", "2s")]);
+    // The leader gives up a transfer after 2 s, before any election timer fires. So a transfer that it logs was no election.
+    let mut cluster = Cluster::with(&[("KVNODE_DRAIN_DELAY", "2s"), ("KVNODE_ELECTION_TIMEOUT", "3s")]);
     let leader = cluster.leader();
+    let term = cluster.metrics(leader).figure("kvfleet_raft_term");
     let leaving = cluster.members[leader].take().expect("it runs");
     let stop = AtomicBool::new(false);
     let acknowledged = AtomicUsize::new(0);
@@ -239,9 +242,10 @@ fn sigterm_on_the_leader_under_load_fails_no_request() {
         more(50);
         let (status, took) = leaving.end();
         assert_eq!(status.code(), Some(0));
-        assert!(took > Duration::from_secs(2) && took < Duration::from_secs(10), "{took:?}");
+        assert!(took > Duration::from_secs(2), "the drain delay was cut short: {took:?}");
         more(50);
         stop.store(true, Ordering::Relaxed);
+        time_limit::check("shutdown of the leader", took, Duration::from_secs(10));
         writers.into_iter().map(|writer| writer.join().expect("no panic")).collect()
     });
 
@@ -250,10 +254,9 @@ fn sigterm_on_the_leader_under_load_fails_no_request() {
     let mut moments: Vec<Instant> = seen.iter().flat_map(|seen| seen.acknowledged.iter().copied()).collect();
     moments.sort();
     let gap = moments.windows(2).map(|pair| pair[1] - pair[0]).max().expect("many writes");
-    println!("{} writes, largest gap between two acknowledgements {gap:?}", moments.len());
-    // An election takes 0.9 s at least: so there was none.
-    assert!(gap < Duration::from_millis(700), "no one was answered for {gap:?}");
+    time_limit::check("largest gap between acknowledged writes", gap, Duration::from_millis(700));
     let other = (leader + 1) % 3;
+    assert_eq!(cluster.metrics(other).figure("kvfleet_raft_term"), term + 1, "one change of leader");
     for key in seen.iter().flat_map(|seen| &seen.keys).step_by(17) {
         assert_eq!(cluster.call(other, "GET", key, "").expect("an answer").status, 200, "{key} is gone");
     }

@@ -10,6 +10,7 @@ use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
 use crate::{
     cluster::Cluster,
     member::{Member, certificates, eventually, free_ports},
+    time_limit,
 };
 
 /// Ends a member while it reads this file, which never ends. A process that does not catch the signal has no exit code.
@@ -38,7 +39,7 @@ fn a_start_that_hangs_in_a_file_is_ended() {
 }
 
 #[test]
-fn members_that_all_end_at_once_do_not_wait_for_each_other() {
+fn members_that_are_terminated_together_exit_cleanly() {
     // Longer than a start may take to end: a drain is not cut short.
     let mut cluster = Cluster::with(&[("KVNODE_DRAIN_DELAY", "3s")]);
     let begun = Instant::now();
@@ -48,5 +49,9 @@ fn members_that_all_end_at_once_do_not_wait_for_each_other() {
     for member in cluster.members.iter_mut().flatten() {
         assert_eq!(member.wait().code(), Some(0));
     }
-    assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
+    time_limit::check("shutdown of all members", begun.elapsed(), Duration::from_secs(15));
+    for number in 0..3 {
+        let log = cluster.log_of(number);
+        assert!(!log.contains("took too long"), "a shutdown step timed out: {log}");
+    }
 }

@@ -24,3 +24,5 @@ mod reads;
 mod replacement;
 mod strangers;
 mod threads;
+#[path = "../../../proof/src/time_limit.rs"]
+mod time_limit;

@@ -9,6 +9,7 @@ use std::{
 use crate::{
     http::{self, Answer, Tenant},
     member::{Member, certificates, eventually, founding, free_ports},
+    time_limit,
 };
 
 const MIB: u64 = 1 << 20;
@@ -149,7 +150,7 @@ fn pages_that_grow_in_json_do_not_fill_the_memory() {
     });
     let (answer, took) = shard.put_of_other(&vec![b'x'; 20 << 10]);
     assert_eq!(answer.status, 201, "{answer:?}");
-    assert!(took < Duration::from_secs(4), "the other tenant waited {took:?}");
+    time_limit::check("put of the other tenant beside unread pages", took, Duration::from_secs(4));
     let readers: Vec<_> = pages.into_iter().map(|stream| std::thread::spawn(move || status(stream))).collect();
     let statuses: Vec<u16> = readers.into_iter().map(|reader| reader.join().expect("no panic")).collect();
     let answered = statuses.iter().filter(|status| **status == 200).count();
@@ -169,7 +170,7 @@ fn slow_uploads_of_one_tenant_keep_no_other_out() {
     let slow: Vec<TcpStream> = (0..128).map(|number| shard.begin_slow(number)).collect();
     let (answer, took) = shard.put_of_other(&vec![b'x'; 20 << 10]);
     assert_eq!(answer.status, 201, "{answer:?}");
-    assert!(took < Duration::from_secs(3), "it waited {took:?}");
+    time_limit::check("put of the other tenant beside slow uploads", took, Duration::from_secs(3));
     // What they have sent counts: all but the last byte of as many as fill its share, and the tenant gets no more.
     let most = vec![b'x'; MIB as usize - 1];
     let full: Vec<TcpStream> = (0..64)
@@ -185,7 +186,7 @@ fn slow_uploads_of_one_tenant_keep_no_other_out() {
     assert_eq!(refused.json()["outcome"], "not-applied");
     let (answer, took) = shard.put_of_other(&vec![b'x'; 20 << 10]);
     assert_eq!(answer.status, 204, "{answer:?}");
-    assert!(took < Duration::from_secs(3), "it waited {took:?}");
+    time_limit::check("put of the other tenant beside a full share", took, Duration::from_secs(3));
     // When they are gone, so is what they held.
     drop((slow, full));
     eventually("room again", || {
@@ -237,5 +238,5 @@ fn a_page_of_keys_reads_little_and_ends_with_its_client() {
         std::thread::sleep(Duration::from_millis(200));
         (shard.bytes_read() - before < MIB).then_some(())
     });
-    assert!(left.elapsed() < Duration::from_secs(2), "it read on for {:?}", left.elapsed());
+    time_limit::check("disk reads after the last client left", left.elapsed(), Duration::from_secs(2));
 }

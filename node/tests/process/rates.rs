@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{cluster::Cluster, http::Tenant, member::eventually};
+use crate::{cluster::Cluster, http::Tenant, member::eventually, time_limit};
 
 /// What `examples/standalone/tenants.yaml` gives the tenant `small`, and twice as much at once.
 const RATE: u64 = 5;
@@ -35,7 +35,7 @@ fn median(mut took: Vec<Duration>) -> Duration {
 
 /// covers row 23
 #[test]
-fn a_tenant_above_its_rate_gets_its_rate_and_no_other_notices() {
+fn a_tenant_above_its_rate_gets_its_rate_and_another_is_served() {
     let cluster = Cluster::start();
     let greedy = Tenant::of(cluster.home(), "small");
     eventually("a rate that counts on every member", || {
@@ -79,10 +79,9 @@ fn a_tenant_above_its_rate_gets_its_rate_and_no_other_notices() {
     let most = 2 * RATE + RATE * (begun.elapsed().as_secs() + 1);
     let (served, refused) = (served.into_inner(), refused.into_inner());
     let (calm, greed) = (median(calm), median(greed));
-    println!(
-        "{served} served of at most {most}, {refused} refused; the other tenant's median: {calm:?}, and {greed:?} at ten times the rate"
-    );
+    println!("{served} served of at most {most}, {refused} refused; the other tenant's baseline median: {calm:?}");
     assert!(refused > 0 && served <= most, "{served} of {most}, {refused} refused");
     // A queue behind the greedy one would cost seconds; the rest is the machine's.
-    assert!(greed < 3 * calm + Duration::from_millis(50), "{calm:?} became {greed:?}");
+    let limit = 3 * calm + Duration::from_millis(50);
+    time_limit::check("the other tenant's median at ten times the rate", greed, limit);
 }

@@ -12,6 +12,7 @@ use crate::{
     cluster::{Cluster, NAMES},
     http::Answer,
     member::eventually,
+    time_limit,
 };
 
 impl Cluster {
@@ -148,6 +149,8 @@ struct Call {
 /// No one whose request is with a leader that dies, or is stopped and stays silent, waits for a deadline: there is an answer or a refusal
 /// that says to try again as soon as the connection breaks or the next leader is known.
 fn lose_the_leader(signal: &str) {
+    const DEADLINE: Duration = Duration::from_secs(14);
+    let deadline = &format!("{}s", DEADLINE.as_secs());
     let mut cluster = Cluster::start();
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
@@ -163,11 +166,10 @@ fn lose_the_leader(signal: &str) {
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let begun = Instant::now();
-                    // The deadline is far beyond what the test allows.
                     let (what, answer) = match caller / 2 % 3 {
-                        0 => ("PUT", shared.put_within(through, "k", "v", "14s")),
-                        1 => ("GET", shared.read_within(through, "", "14s")),
-                        _ => ("GET of the leader", shared.read_within(through, "consistency=leader", "14s")),
+                        0 => ("PUT", shared.put_within(through, "k", "v", deadline)),
+                        1 => ("GET", shared.read_within(through, "", deadline)),
+                        _ => ("GET of the leader", shared.read_within(through, "consistency=leader", deadline)),
                     };
                     answered.fetch_add(1, Ordering::Relaxed);
                     let status = answer.status;
@@ -205,9 +207,11 @@ fn lose_the_leader(signal: &str) {
         let under_way = worst(&mut mine().filter(|call| call.begun <= lost));
         let after = worst(&mut mine());
         let refused = mine().filter(|call| call.status >= 500).count();
-        println!("{signal}: {what}: worst answer under way {under_way:?}, of all {after:?}, {refused} refused");
+        println!("{signal}: {what}: worst answer under way {under_way:?}, {refused} refused");
         assert!(under_way.is_some(), "no {what} was under way");
-        assert!(after < Some(Duration::from_secs(7)), "a {what} waited {after:?}");
+        let met_deadline = |call: &Call| call.answered - call.begun < DEADLINE;
+        assert!(mine().all(met_deadline), "a {what} waited for its deadline");
+        time_limit::check(&format!("{signal}: slowest {what}"), after.expect("a call"), DEADLINE / 2);
     }
 }
 

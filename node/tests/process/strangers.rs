@@ -19,6 +19,7 @@ use crate::{
     cluster::Cluster,
     http::{self, Answer, Tenant, get},
     member::{DEV, Member, eventually},
+    time_limit,
 };
 
 /// What a member may open in these tests: more than it needs, and less than the strangers are.
@@ -27,7 +28,7 @@ const DESCRIPTORS: &str = "1024";
 const STRANGERS: usize = 1_200;
 /// A page that is served without a token.
 const PAGE: &str = "/api/v1/docs/errors/internal";
-/// In which a client that comes is served, on a machine that is busy: usually it takes milliseconds.
+/// Benchmark limit for a request of a new client.
 const SERVED: Duration = Duration::from_secs(3);
 
 struct Alone {
@@ -117,8 +118,8 @@ fn strangers_at_any_port_end_no_member_and_keep_nobody_out() {
         strangers.push(silent(alone.member.logged(port), STRANGERS));
         let came = begun.elapsed();
         let slowest = alone.is_served();
-        println!("{port}: {STRANGERS} strangers came in {came:.2?}, then the slowest request took {slowest:.2?}");
-        assert!(slowest < SERVED, "{port}: {slowest:?}");
+        println!("{port}: {STRANGERS} strangers came in {came:.2?}");
+        time_limit::check(&format!("{port}: slowest request of a new client"), slowest, SERVED);
         // Enough for a further segment of the log, and for the store to write its first files.
         for number in 0..24 {
             let put = alone.call("PUT", &format!("{port}-{number}"), &value);
@@ -129,7 +130,7 @@ fn strangers_at_any_port_end_no_member_and_keep_nobody_out() {
     let begun = Instant::now();
     let health = get(alone.member.logged("health"), "/readyz");
     let metrics = get(alone.member.logged("metrics"), "/metrics");
-    assert!(begun.elapsed() < 2 * SERVED, "{:?}", begun.elapsed());
+    time_limit::check("/readyz and /metrics on full ports", begun.elapsed(), 2 * SERVED);
     assert_eq!(health.status, 200);
     for port in ["data", "health", "metrics", "admin"] {
         let shed = metrics.figure(&format!("kvfleet_connections_shed_total{{port=\"{port}\"}}"));
@@ -159,8 +160,8 @@ fn those_who_never_read_are_let_go() {
     eventually("a newcomer is served", || alone.call("GET", "a", b"").ok());
     let first = begun.elapsed();
     let slowest = alone.is_served();
-    println!("the first newcomer was served after {first:.2?}; then the slowest request took {slowest:.2?}");
-    assert!(slowest < SERVED, "{slowest:?}");
+    println!("the first newcomer was served after {first:.2?}");
+    time_limit::check("slowest request of a new client", slowest, SERVED);
 }
 
 #[test]
@@ -208,7 +209,7 @@ fn a_log_that_is_not_read_holds_up_no_request_and_no_end() {
         let answer = tenant.ask(data, "GET", "keys/absent", &[], b"").expect("an answer");
         assert!(matches!(answer.status, 401 | 404), "{answer:?}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
+    time_limit::check("1,200 requests with a blocked log", begun.elapsed(), Duration::from_secs(60));
     assert_eq!(member.end().0.code(), Some(0));
 }
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{cluster::Cluster, http::get};
+use crate::{cluster::Cluster, http::get, time_limit};
 
 /// Each is always at work: this page needs no token.
 const CONNECTIONS: usize = 400;
@@ -50,7 +50,7 @@ fn a_leader_stays_and_its_other_ports_answer_while_its_data_port_is_saturated() 
     let stays = (0..ATTEMPTS).any(|_| {
         let (leader, before) = (cluster.leader(), terms(&cluster));
         let slowest = saturate(&cluster, leader);
-        assert!(slowest < Duration::from_secs(2), "the health port took {slowest:?}");
+        time_limit::check("slowest /livez beside a saturated data port", slowest, Duration::from_secs(2));
         terms(&cluster) == before && cluster.leader() == leader
     });
     assert!(stays, "a member has stood for election each of {ATTEMPTS} times");

@@ -3,6 +3,7 @@
 use std::future::pending;
 
 use super::*;
+use crate::time_limit;
 
 const HERE: [u8; 4] = [10, 0, 0, 1];
 const THERE: [u8; 4] = [10, 0, 0, 2];
@@ -116,8 +117,22 @@ async fn a_full_port_of_requests_under_way_waits_for_the_first_that_ends() {
     assert_eq!(roster.seats().addresses.len(), 0, "nothing is kept of those that have left");
 }
 
+#[tokio::test(start_paused = true)]
+async fn one_scan_selects_a_batch_of_connections_to_shed() {
+    let roster = Roster::new("test", 2 * CHOSEN);
+    let mut guests = Vec::new();
+    for _ in 0..2 * CHOSEN {
+        guests.push(Guest::come(&roster, HERE).await);
+    }
+    second().await;
+    for shed in 1..=3 {
+        guests.push(Guest::come(&roster, HERE).await);
+        assert_eq!(roster.seats().chosen.len(), CHOSEN - shed);
+    }
+}
+
 #[tokio::test]
-async fn nine_thousand_that_come_and_stay_cost_little() {
+async fn a_full_port_sheds_one_connection_for_each_new_one() {
     let roster = Roster::new("test", 8_192);
     let mut guests = Vec::new();
     for _ in 0..8_192 {
@@ -127,8 +142,8 @@ async fn nine_thousand_that_come_and_stay_cost_little() {
     for _ in 0..800 {
         guests.push(Guest::come(&roster, HERE).await);
     }
-    // Measured: 30 ms in a debug build. One look for each would be seconds.
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    // One scan for each connection would take seconds.
+    time_limit::check("800 connections to a full port", begun.elapsed(), Duration::from_secs(2));
     assert_eq!(roster.figures().shed, 800);
 }
 

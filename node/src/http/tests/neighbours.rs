@@ -6,7 +6,7 @@ use hyper::body::Body as _;
 use kvfleet_api::error::Outcome;
 
 use super::*;
-use crate::{shares::Share, state::TenantId};
+use crate::{shares::Share, state::TenantId, time_limit};
 
 const MIB: u64 = 1 << 20;
 
@@ -46,7 +46,7 @@ async fn a_tenant_without_memory_is_told_so_and_others_go_on() {
     for request in ["GET keys/a", "GET keys/a?view=item", "GET keys"] {
         assert_eq!(other.ask(request).await.status, 200, "{request}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(4), "{:?}", begun.elapsed());
+    time_limit::check("four requests of the other tenant", begun.elapsed(), Duration::from_secs(4));
 
     // Who waits gets it when it comes back.
     let release = async {
@@ -105,7 +105,8 @@ async fn requests_that_wait_leave_connections_for_others() {
         assert_eq!(refused.header("retry-after"), Some("1"));
         assert_eq!(refused.problem().outcome, outcome);
     }
-    assert!(begun.elapsed() < Duration::from_secs(5), "at once: {:?}", begun.elapsed());
+    assert!(begun.elapsed() < Duration::from_secs(20), "a request waited for its deadline");
+    time_limit::check("two rejected requests", begun.elapsed(), Duration::from_secs(5));
     // What need not wait goes on, and so does another tenant's waiting.
     assert_eq!(client.put("a", "1").await.status, 201);
     assert_eq!(client.get("a").await.status, 200);

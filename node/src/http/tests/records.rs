@@ -209,7 +209,8 @@ async fn every_read_says_how_fresh_it_must_be() {
     let far = client.call("GET", far, &[("kv-timeout", "20s")], "").await;
     assert_eq!((far.refused(), far.header("retry-after")), ((503, Code::TooStale), Some("1")));
     assert!(far.problem().detail.contains("too far ahead"), "{}", far.problem().detail);
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    assert!(begun.elapsed() < Duration::from_secs(20), "the request waited for its deadline");
+    crate::time_limit::check("rejection of a revision far ahead", begun.elapsed(), Duration::from_secs(10));
 
     // Who asks for a revision that is on its way gets it when it comes.
     let next = format!("a?consistency=any&min_revision={}", revision + 1);

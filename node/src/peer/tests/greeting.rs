@@ -117,7 +117,7 @@ async fn a_silent_caller_is_cut() {
     caller.hello().await;
     let began = Instant::now();
     assert!(caller.is_closed().await);
-    assert!(began.elapsed() < 2 * hello::LIMIT, "{:?}", began.elapsed());
+    crate::time_limit::check("disconnect of a silent caller", began.elapsed(), 2 * hello::LIMIT);
     until_refused(&member, 1).await;
 }
 

@@ -13,7 +13,10 @@ use super::{
     refused::refused,
     repeated::acknowledged,
 };
-use crate::raft::{Change, Group, MembershipError, MembershipRefusal as Refusal};
+use crate::{
+    raft::{Change, Group, MembershipError, MembershipRefusal as Refusal},
+    time_limit,
+};
 
 /// Adds a learner and lets it vote as soon as that is not refused.
 async fn grow(fleet: &Fleet, through: usize, at: usize) {
@@ -97,12 +100,12 @@ async fn a_voter_that_is_lost_is_replaced_at_its_own_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_hands_over_before_it_goes() {
     let (fleet, leader, others) = Fleet::led().await;
+    fleet.disable_election_timers(&others);
     let load = fleet.write_through(&others, "w");
     let begun = Instant::now();
     let id = fleet.seats[leader].id;
     fleet.change(leader, Change::Remove { id }).await;
-    // An election alone waits 600 ms for the lease.
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    time_limit::check("removal of the leader", begun.elapsed(), Duration::from_secs(5));
     until_voters(&fleet, others[0], &others).await;
     fleet.group(leader).removed().await;
     let status = fleet.group(leader).status();

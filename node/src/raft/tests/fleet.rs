@@ -251,6 +251,13 @@ impl Fleet {
         (0..self.seats.len()).filter(|at| self.seats[*at].running.is_some()).collect()
     }
 
+    /// Turns off the election timer of these members. They can then become leader only through a leadership transfer.
+    pub(super) fn disable_election_timers(&self, members: &[usize]) {
+        for at in members {
+            self.group(*at).parts.core.raft.runtime_config().elect(false);
+        }
+    }
+
     /// Where the leader sits that all running members agree on.
     pub(super) async fn leader(&self) -> usize {
         self.leader_of(&self.running()).await

@@ -9,7 +9,7 @@ use super::{
     fleet::{Fleet, LIMIT, get, is_put, is_unknown, read},
     repeated::{Repeated, Tried, acknowledged},
 };
-use crate::raft::Barrier;
+use crate::{raft::Barrier, time_limit};
 
 /// The longest time without an acknowledged write.
 fn longest_gap(writes: &[Tried]) -> Duration {
@@ -36,8 +36,11 @@ async fn no_acknowledged_write_is_lost_with_the_leader() {
         fleet.start(leader).await;
         fleet.assert_holds(&written).await;
     }
-    println!("longest gap between two acknowledged writes of one writer: {longest:?}");
-    assert!(longest < Duration::from_secs(10), "{longest:?}");
+    time_limit::check(
+        "longest gap between acknowledged writes of one writer",
+        longest,
+        Duration::from_secs(10),
+    );
 }
 
 /// A proposal is never left to its deadline: whatever had it is gone, and that is known long before.
@@ -135,7 +138,6 @@ async fn reads_under_way_are_answered_when_the_leader_is_lost() {
         fleet.leader_of(&others).await;
         readers.more(3).await;
         let longest = readers.end().await.into_iter().flatten().max().unwrap();
-        println!("{barrier:?}: the longest wait for a read was {longest:?}");
-        assert!(longest < Duration::from_secs(10), "a read waited {longest:?}");
+        time_limit::check(&format!("{barrier:?}: slowest read"), longest, Duration::from_secs(10));
     }
 }

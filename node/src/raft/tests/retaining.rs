@@ -6,7 +6,7 @@ use kvfleet_api::admin::MemberStanding;
 
 use super::{
     commands::put,
-    fleet::{Fleet, is_put, soon},
+    fleet::{Fleet, LIMIT, is_put, soon},
     gate::Mood,
     refused::refused,
     repeated::Repeated,
@@ -14,6 +14,7 @@ use super::{
 use crate::{
     log::Size,
     raft::{Change, Group, MembershipRefusal as Refusal, upkeep::cut_log::Pace},
+    time_limit,
 };
 
 const KIB: u64 = 1 << 10;
@@ -239,5 +240,7 @@ async fn after_a_restart_the_log_is_cut_only_behind_a_flush_and_without_a_new_en
     hurry(&fleet, Pace::QUICK);
     until_held_below(&fleet, 0, 2 * VALUE).await;
     assert!(fleet.group(0).snapshots().made >= 1);
-    tokio::time::timeout(Duration::from_secs(1), fleet.get(0, "k")).await.unwrap();
+    let started = std::time::Instant::now();
+    tokio::time::timeout(LIMIT, fleet.get(0, "k")).await.unwrap();
+    time_limit::check("read after log compaction", started.elapsed(), Duration::from_secs(1));
 }

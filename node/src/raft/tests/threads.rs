@@ -10,7 +10,7 @@ use super::{
     commands::put,
     fleet::{Fleet, soon},
 };
-use crate::{raft::Barrier, runtime::Runtimes};
+use crate::{raft::Barrier, runtime::Runtimes, time_limit};
 
 /// Longer than three elections take.
 const BLOCKED: Duration = Duration::from_secs(3);
@@ -40,14 +40,15 @@ fn a_leader_stays_while_no_thread_of_tenants_is_free() {
         for _ in 0..workers {
             blocking.recv().unwrap();
         }
-        let mut writes = 0;
+        let mut rounds = 0;
         while Instant::now() < until {
             fleet.group(leader).propose(put("k", "v"), soon()).await.unwrap();
             fleet.group(leader).read_for(None, Barrier::Lease, soon()).await.unwrap();
             fleet.group((leader + 1) % 3).read_barrier(soon()).await.unwrap();
-            writes += 1;
+            rounds += u32::from(Instant::now() < until);
         }
-        assert!(writes > 10, "{writes} writes in {BLOCKED:?}: they waited for the tenants' threads");
+        assert!(rounds > 0, "no write and read completed while the tenants' threads were blocked");
+        time_limit::check("mean time of a write and two reads", BLOCKED / rounds, BLOCKED / 10);
         assert_eq!(terms(), before, "no member has stood for election");
         assert_eq!(fleet.leader().await, leader);
     });

@@ -8,24 +8,27 @@ use super::{
     fleet::{Fleet, soon},
     repeated::all_acknowledged,
 };
-use crate::raft::{Group, TransferError};
+use crate::{
+    raft::{Group, TransferError},
+    time_limit,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_moves_without_an_election_timeout_and_without_a_failed_write() {
     let fleet = Fleet::formed(3).await;
+    fleet.disable_election_timers(&[0, 1, 2]);
     for _ in 0..3 {
         let leader = fleet.leader().await;
         let writers = fleet.write_through(&[0, 1, 2], "w");
         let started = Instant::now();
         fleet.group(leader).transfer_leadership(soon()).await.unwrap();
         let took = started.elapsed();
-        println!("leadership moved in {took:?}");
         let next = fleet.leader().await;
         assert_ne!(next, leader);
         fleet.put(leader, "moved", "on").await;
         all_acknowledged(writers.end().await);
         // An election waits for the lease (600 ms) and then up to 600 ms more.
-        assert!(took < Duration::from_millis(900), "{took:?}");
+        time_limit::check("leadership transfer", took, Duration::from_millis(900));
     }
 }
 
@@ -54,7 +57,7 @@ async fn nobody_is_asked_to_lead_who_cannot() {
     let deadline = Instant::now() + Duration::from_millis(200);
     let moved = fleet.group(leader).transfer_leadership(deadline).await;
     assert_eq!(moved, Err(TransferError::Deadline));
-    assert!(started.elapsed() < Duration::from_secs(20));
+    time_limit::check("transfer without a successor", started.elapsed(), Duration::from_secs(20));
     for at in others {
         fleet.start(at).await;
     }

@@ -14,3 +14,5 @@ pub mod operator;
 pub mod probe;
 pub mod process;
 pub mod wait;
+
+pub use kvfleet_proof::time_limit;

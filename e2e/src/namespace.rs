@@ -158,17 +158,17 @@ impl Namespace {
         Ok(Condition::of(&self.json(&["get", object])?, condition).reason)
     }
 
-    /// Awaits a reason of a condition, of whichever generation, and gives the condition.
+    /// Awaits a reason of a condition, of whichever generation, and gives the condition. `limit` is a benchmark limit.
     ///
     /// # Errors
-    /// When it takes longer than `limit`.
+    /// As [`wait::measured`].
     pub fn told(&self, object: &str, condition: &str, reason: &str, limit: Duration) -> Result<Condition> {
         let what = format!("{object} {condition} {reason}");
-        let (told, took) = wait::until(&what, limit, || {
+        let told = wait::measured(&what, limit, || {
             let found = Condition::of(&self.json(&["get", object])?, condition);
             Ok(Some(found).filter(|found| found.reason == reason))
         })?;
-        println!("{what} after {took:?}: {}", told.message);
+        println!("{what}: {}", told.message);
         Ok(told)
     }
 

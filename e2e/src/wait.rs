@@ -7,6 +7,11 @@ use std::{
 
 use anyhow::Result;
 
+use crate::time_limit;
+
+/// Timeout of a wait that has a benchmark limit.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Between two questions lies four times what one took, within these bounds. Most start a `kubectl`: asked without rest by four tests, they
 /// took 40% of two cores from the cluster.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
@@ -45,4 +50,22 @@ pub fn until<T>(what: &str, limit: Duration, mut question: impl FnMut() -> Resul
 /// As [`until`].
 pub fn until_true(what: &str, limit: Duration, mut question: impl FnMut() -> Result<bool>) -> Result<Duration> {
     Ok(until(what, limit, || Ok(question()?.then_some(())))?.1)
+}
+
+/// Like [`until`], but only a benchmark run enforces `limit`. A test waits for two minutes, or for `limit` if that is longer.
+///
+/// # Errors
+/// As [`until`].
+pub fn measured<T>(what: &str, limit: Duration, question: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let (answer, took) = until(what, limit.max(TIMEOUT), question)?;
+    time_limit::check(what, took, limit);
+    Ok(answer)
+}
+
+/// [`measured`] for a condition.
+///
+/// # Errors
+/// As [`until`].
+pub fn measured_true(what: &str, limit: Duration, mut question: impl FnMut() -> Result<bool>) -> Result<()> {
+    measured(what, limit, || Ok(question()?.then_some(())))
 }

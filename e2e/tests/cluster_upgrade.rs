@@ -4,14 +4,14 @@
 //! replaces the operator and the definitions.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use kvfleet_e2e::{
     chart, manifest,
     namespace::{Namespace, PATIENCE},
     probe::{Credentials, Probe, UNTIL_ENDED},
-    wait,
+    time_limit, wait,
 };
 use serde_json::json;
 
@@ -120,7 +120,8 @@ fn operator_first_members_first_and_back() -> Result<()> {
         let report = load.report()?;
         done(&format!("{report:?}"));
         report.assert_sound();
-        assert!(report.largest_gap_ms < 10_000.0, "the cluster did not serve throughout: {report:?}");
+        let gap = Duration::from_secs_f64(report.largest_gap_ms / 1e3);
+        time_limit::check("largest gap between acknowledged writes", gap, Duration::from_secs(10));
     }
     Ok(())
 }

@@ -33,8 +33,10 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
         let its_pods = ["pods", "-l", "app.kubernetes.io/name=kvfleet-operator"];
         let gone = ["--namespace", "kvfleet-system", "wait", "--for=delete", "--timeout=60s"];
         kubectl::run(&[&gone[..], &its_pods].concat())?;
-        let load = probe.load(&acme, "alone", 8, 10)?;
-        namespace.kubectl(&["delete", "pod", &primary, "--wait=false"])?;
+        let mut load = probe.load(&acme, "alone", 8, probe::UNTIL_ENDED)?;
+        // Returns when the primary has exited.
+        namespace.kubectl(&["delete", "pod", &primary])?;
+        load.end();
         let report = load.report()?;
         println!("without an operator: {report:?}");
         report.assert_sound();

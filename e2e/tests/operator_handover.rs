@@ -12,12 +12,14 @@ use std::{
 use anyhow::Result;
 use kvfleet_client::admin::{AdminClient, AdminTls, Error, Fence};
 use kvfleet_e2e::{
+    chart::NAMESPACE,
     forward::Forward,
     manifest,
     namespace::{Namespace, PATIENCE},
-    operator, wait,
+    operator, time_limit, wait,
 };
 
+/// Benchmark limit for a standby to take over from a frozen replica.
 const HANDOVER: Duration = Duration::from_secs(15);
 
 /// Thaws the pod, also when the test fails.
@@ -67,8 +69,7 @@ fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()>
     operator::signal(&first, "STOP")?;
     let frozen = Frozen(&first);
     let took = succession(&first)?;
-    println!("handover from a frozen operator: {took:?}");
-    assert!(took <= HANDOVER);
+    time_limit::check("handover from a frozen operator", took, HANDOVER);
     let written = operator::writes(&namespace.name, Some(&first))?;
     assert!(!written.is_empty(), "the audit log does not tell the replicas apart");
     // Work for the frozen one, which finds these events in its watches when it wakes.
@@ -92,15 +93,29 @@ fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()>
     // Whichever is sooner goes on: the restarted container, or the standby.
     operator::signal(&operator::active()?, "KILL")?;
     let took = edit(&namespace, 1_003)?;
-    println!("an edit after the operator was killed: {took:?}");
-    assert!(took <= HANDOVER * 2);
+    time_limit::check("an edit after the operator was killed", took, HANDOVER * 2);
 
     let last = operator::active()?;
+    let version = operator::kubectl(&["get", "lease", "kvfleet", "-o", "jsonpath={.metadata.resourceVersion}"])?;
     operator::kubectl(&["delete", "pod", &last, "--wait=false"])?;
     let took = succession(&last)?;
-    println!("handover from a deleted operator: {took:?}");
-    assert!(took <= HANDOVER / 2);
+    time_limit::check("handover from a deleted operator", took, HANDOVER / 2);
+    let holders = lease_holders_since(&version)?;
+    assert!(holders.iter().any(String::is_empty), "the lease was not released: {holders:?}");
     edit(&namespace, 1_004).map(drop)
+}
+
+/// Returns the holder in each version of the Lease after `version`. A released Lease has an empty holder.
+fn lease_holders_since(version: &str) -> Result<Vec<String>> {
+    let query = format!("watch=true&fieldSelector=metadata.name%3Dkvfleet&resourceVersion={version}&timeoutSeconds=2");
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases?{query}");
+    let mut holders = Vec::new();
+    for line in operator::kubectl(&["get", "--raw", &path])?.lines() {
+        let event: serde_json::Value = serde_json::from_str(line)?;
+        anyhow::ensure!(event["type"] == "MODIFIED", "unexpected watch event: {event}");
+        holders.push(event["object"]["spec"]["holderIdentity"].as_str().unwrap_or_default().to_owned());
+    }
+    Ok(holders)
 }
 
 fn succession(before: &str) -> Result<Duration> {

@@ -8,12 +8,11 @@ use kvfleet_e2e::{
     probe, wait,
 };
 
-/// Status names another primary soon.
+/// Waits until status names another primary.
 fn another_leads(namespace: &Namespace, cluster: &str, old: &str) -> Result<String> {
-    let (new, _) = wait::until("another primary in status", Duration::from_secs(20), || {
+    wait::measured("another primary in status", Duration::from_secs(20), || {
         Ok(Some(namespace.primary(cluster)?).filter(|new| new != old))
-    })?;
-    Ok(new)
+    })
 }
 
 /// (f) The primary's pod is deleted under load: it hands leadership over, writes go on, nothing acknowledged is missing, and status and the
@@ -24,12 +23,18 @@ fn the_primarys_pod_is_deleted() -> Result<()> {
     let namespace = Namespace::new("handover")?;
     let (probe, acme) = probe::store(&namespace, "handover", 3, "")?;
     let old = namespace.primary("handover")?;
-    let load = probe.load(&acme, "handover", 16, 10)?;
+    let uid = namespace.pod_field(&old, ".metadata.uid")?;
+    let mut load = probe.load(&acme, "handover", 16, probe::UNTIL_ENDED)?;
     namespace.kubectl(&["delete", "pod", &old, "--wait=false"])?;
     let new = another_leads(&namespace, "handover", &old)?;
-    wait::until_true("the role label follows", Duration::from_secs(20), || {
+    wait::measured_true("the role label follows", Duration::from_secs(20), || {
         Ok(namespace.field_of_pods("kvfleet.dev/role=primary", ".metadata.name")? == new)
     })?;
+    // The load also covers the drain and the exit of the old pod.
+    wait::until_true("the pod is replaced", PATIENCE, || {
+        Ok(namespace.pod_field(&old, ".metadata.uid")? != uid)
+    })?;
+    load.end();
     let report = load.report()?;
     println!("pod deleted: {report:?}");
     report.assert_sound();
@@ -44,16 +49,17 @@ fn the_primarys_process_is_killed() -> Result<()> {
     let namespace = Namespace::new("killed")?;
     let (probe, acme) = probe::store(&namespace, "killed", 3, "")?;
     let old = namespace.primary("killed")?;
-    let load = probe.load(&acme, "killed", 16, 12)?;
+    let mut load = probe.load(&acme, "killed", 16, probe::UNTIL_ENDED)?;
     namespace.kill(&old)?;
     another_leads(&namespace, "killed", &old)?;
-    let report = load.report()?;
-    println!("process killed: {report:?}");
-    report.assert_sound();
     wait::until_true("the container is started again", Duration::from_secs(60), || {
         Ok(namespace.pod_field(&old, ".status.containerStatuses[0].restartCount")? == "1")
     })?;
     namespace.ready("kvcluster/killed")?;
+    load.end();
+    let report = load.report()?;
+    println!("process killed: {report:?}");
+    report.assert_sound();
     Ok(())
 }
 

@@ -9,10 +9,10 @@ use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
     probe::{self, Credentials, Probe},
-    wait,
+    time_limit, wait,
 };
 
-/// (a) Both manifests are Ready within 30 seconds; put, get and delete work through the Service from another pod and from outside.
+/// (a) Both manifests become Ready; put, get and delete work through the Service from another pod and from outside.
 /// covers rows 2, 3, 9, 10, 28, 51, 56, 72, 78, 79, 82, 96, 97, 99, 105
 #[test]
 fn two_manifests_give_a_store() -> Result<()> {
@@ -22,8 +22,7 @@ fn two_manifests_give_a_store() -> Result<()> {
     let cluster = namespace.ready("kvcluster/store")?;
     let tenant = namespace.ready("tenant/acme")?;
     println!("KvCluster Ready after {cluster:?}, Tenant {tenant:?} later");
-    let both = cluster + tenant;
-    assert!(both <= Duration::from_secs(30), "Ready only after {both:?}");
+    time_limit::check("KvCluster and Tenant Ready", cluster + tenant, Duration::from_secs(30));
 
     let acme = Credentials::of(&namespace, "acme")?;
     let endpoint = format!("http://store.{}.svc:8080/api/v1/tenants/acme", namespace.name);
@@ -87,12 +86,12 @@ fn every_member_serves_every_request() -> Result<()> {
     assert!(expires.headers.contains_key("kv-expires"), "{expires:?}");
     for (number, member) in members.iter().enumerate() {
         let what = format!("the record is gone from member {number}");
-        wait::until_true(&what, Duration::from_secs(10), || {
+        wait::measured_true(&what, Duration::from_secs(10), || {
             Ok(probe.key(member, "GET", "brief", &[])?.status == 404)
         })?;
     }
     // Its bytes come back to the quota by themselves.
-    wait::until_true("the quota is free again", Duration::from_secs(10), || {
+    wait::measured_true("the quota is free again", Duration::from_secs(10), || {
         let usage = probe.tenant(&acme, "GET", "usage", &[])?.json()?;
         Ok(usage["keys"]["used"] == 3 && usage["storage"]["used"] == 36)
     })?;

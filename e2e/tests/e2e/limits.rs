@@ -9,7 +9,7 @@ use kvfleet_e2e::{
     wait,
 };
 
-/// An edit is in force this soon.
+/// Benchmark limit for an edit to take effect.
 const SOON: Duration = Duration::from_secs(10);
 const LIMITS: &str = "  quota: {storage: 64Ki, keys: 5}\n  limits: {maxKeyLength: 32, maxValueSize: 16Ki}\n  ttl: {default: 1h, max: 2h}";
 
@@ -64,12 +64,11 @@ fn limits_refuse_and_follow_an_edit() -> Result<()> {
     assert!(key.status == 403 && exceeded, "{key:?}");
     assert_eq!(put("keys/a", 16 * 1024)?.status, 204);
 
-    // An edit is in force on every member within two seconds of the API server's answer, and no pod restarts.
+    // An edit is in force on every member, and no pod restarts.
     let starts = || namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".status.containerStatuses[*].containerID");
     let running = starts()?;
     namespace.patch("tenant/acme", r#"{"spec":{"quota":{"storage":"128Ki","keys":6}}}"#)?;
-    let took = wait::until_true("the new quota", SOON, || Ok(put("keys/e", 16 * 1024)?.status == 201))?;
-    println!("an edited quota was in force after {took:?}");
+    wait::measured_true("the new quota", SOON, || Ok(put("keys/e", 16 * 1024)?.status == 201))?;
     namespace.ready("tenant/acme")?;
     for number in 0..3 {
         let member = acme.at_pod(&namespace, &format!("limits-s0-{number}"))?;
@@ -78,7 +77,7 @@ fn limits_refuse_and_follow_an_edit() -> Result<()> {
     }
     // Below the use: reads and deletes go on, growth is refused, nothing is deleted.
     namespace.patch("tenant/acme", r#"{"spec":{"quota":{"storage":"1Ki"}}}"#)?;
-    wait::until_true("the lower quota", SOON, || {
+    wait::measured_true("the lower quota", SOON, || {
         Ok(put("keys/a?ttl=1h", 16 * 1024 - 1)?.status == 204 && put("keys/f", 1)?.status == 403)
     })?;
     assert_eq!(probe.key(&acme, "GET", "b", &[])?.body.len(), 16 * 1024);
@@ -87,12 +86,12 @@ fn limits_refuse_and_follow_an_edit() -> Result<()> {
 
     // Access modes.
     namespace.patch("tenant/acme", r#"{"spec":{"access":"ReadOnly"}}"#)?;
-    wait::until_true("read-only", SOON, || {
+    wait::measured_true("read-only", SOON, || {
         Ok(put("keys/a", 1)?.code().as_deref() == Some("tenant-read-only"))
     })?;
     assert_eq!(probe.key(&acme, "GET", "a", &[])?.status, 200);
     namespace.patch("tenant/acme", r#"{"spec":{"access":"Suspended"}}"#)?;
-    wait::until_true("suspended", SOON, || {
+    wait::measured_true("suspended", SOON, || {
         Ok(probe.key(&acme, "GET", "a", &[])?.code().as_deref() == Some("tenant-suspended"))
     })?;
     namespace.ready("tenant/acme")?;

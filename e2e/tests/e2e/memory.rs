@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
     namespace::{Namespace, PATIENCE},
-    probe::{Credentials, Probe},
+    probe::{self, Credentials, Probe},
     wait,
 };
 
@@ -29,7 +29,7 @@ fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
     assert_eq!(namespace.kubectl(&["get", "pvc", "-o", "name"])?, "", "memory needs no volumes");
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     let before = namespace.voters(CLUSTER)?;
-    let load = probe.load(&acme, "memory", 4, 60)?;
+    let mut load = probe.load(&acme, "memory", 4, probe::UNTIL_ENDED)?;
     for pod in before.keys() {
         let uid = namespace.pod_field(pod, ".metadata.uid")?;
         namespace.kubectl(&["delete", "pod", pod])?;
@@ -46,6 +46,7 @@ fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
     let after = namespace.voters(CLUSTER)?;
     assert_eq!(after.len(), 3, "full redundancy again");
     assert!(before.iter().all(|(pod, id)| after.get(pod) != Some(id)), "{before:?} {after:?}");
+    load.end();
     let report = load.report()?;
     println!("memory under load: {report:?}");
     report.assert_sound();

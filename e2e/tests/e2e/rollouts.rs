@@ -27,7 +27,7 @@ fn members_restart_on_request() -> Result<()> {
     let (probe, acme) = probe::store(&namespace, "rolled", 3, "")?;
     let before = of_pods(&namespace, "rolled", ".metadata.uid")?;
     let primary = namespace.primary("rolled")?;
-    let load = probe.load(&acme, "rollout", 8, 40)?;
+    let mut load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
 
     let now = std::process::Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?;
     let now = String::from_utf8(now.stdout)?;
@@ -46,6 +46,7 @@ fn members_restart_on_request() -> Result<()> {
     let last = created.values().max().context("three pods")?;
     assert_eq!(created.get(&primary), Some(last), "the primary goes last: {created:?}");
 
+    load.end();
     let report = load.report()?;
     println!("restarted under load: {report:?}");
     report.assert_sound();

@@ -30,7 +30,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let namespace = Namespace::new("scaling")?;
     let (probe, acme) = probe::store(&namespace, "scaled", 3, "")?;
     namespace.patch("kvcluster/scaled", r#"{"spec":{"storage":{"retention":{"whenScaled":"Retain"}}}}"#)?;
-    let load = probe.load(&acme, "scaling", 8, 60)?;
+    let mut load = probe.load(&acme, "scaling", 8, probe::UNTIL_ENDED)?;
 
     let three = namespace.voters("scaled")?;
     let five = scale(&namespace, "scaled", 5)?;
@@ -49,6 +49,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
         assert_ne!(grown[&pod], five[&pod], "{pod} came back under an id that has left");
     }
 
+    load.end();
     let report = load.report()?;
     println!("scaled under load: {report:?}");
     report.assert_sound();
@@ -65,7 +66,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     let before = namespace.voters("volume")?;
     let primary = namespace.primary("volume")?;
     let lost = before.keys().find(|pod| **pod != primary).context("a follower")?.clone();
-    let load = probe.load(&acme, "volume", 8, 20)?;
+    let mut load = probe.load(&acme, "volume", 8, probe::UNTIL_ENDED)?;
 
     namespace.kubectl(&["delete", "pvc", &format!("data-{lost}"), "--wait=false"])?;
     namespace.kubectl(&["delete", "pod", &lost, "--wait=false"])?;
@@ -79,6 +80,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
         assert_eq!(&after[pod], id, "{pod} is who it was");
     }
     namespace.ready("kvcluster/volume")?;
+    load.end();
     let report = load.report()?;
     println!("a volume lost under load: {report:?}");
     report.assert_sound();

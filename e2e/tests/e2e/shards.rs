@@ -22,13 +22,14 @@ fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() ->
         ))
     };
     let before = untouched()?;
-    let load = probe.load(&acme, "growth", 4, 15)?;
+    let mut load = probe.load(&acme, "growth", 4, probe::UNTIL_ENDED)?;
 
     namespace.patch("kvcluster/wide", r#"{"spec":{"shards":2}}"#)?;
     namespace.apply(&manifest::tenant("second", "wide", ""))?;
     namespace.ready("tenant/second")?;
     namespace.ready("kvcluster/wide")?;
     assert_eq!(namespace.field("tenant/second", ".status.shard")?, "1");
+    load.end();
     load.report()?.assert_sound();
     assert_eq!(untouched()?, before);
 
@@ -42,9 +43,10 @@ fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() ->
         }
     }
 
-    // The member that a pod forwards to goes.
-    let load = probe.load(&second.at_pod(&namespace, "wide-s0-1")?, "forwarded", 4, 8)?;
-    namespace.kubectl(&["delete", "pod", "wide-s1-1", "--wait=false"])?;
+    // The member that a pod forwards to goes. `kubectl delete` returns when it has exited.
+    let mut load = probe.load(&second.at_pod(&namespace, "wide-s0-1")?, "forwarded", 4, probe::UNTIL_ENDED)?;
+    namespace.kubectl(&["delete", "pod", "wide-s1-1"])?;
+    load.end();
     let report = load.report()?;
     println!("forwarded while a member went: {report:?}");
     report.assert_sound();

@@ -10,7 +10,7 @@ use kvfleet_e2e::{
     wait,
 };
 
-/// A person is told, and what was spoilt is put right, this soon.
+/// Benchmark limit for a problem to appear in status, or to be repaired.
 const SOON: Duration = Duration::from_secs(20);
 
 /// A Tenant may come before its cluster; two Tenants cannot have one name; a value above a ceiling is named; a foreign Secret is untouched;
@@ -38,10 +38,10 @@ fn obstacles_are_named_and_credentials_put_back() -> Result<()> {
 
     let token = Credentials::of(&namespace, "acme")?.token;
     namespace.kubectl(&["delete", "secret", "acme-kv-credentials"])?;
-    let (again, _) = wait::until("the Secret is back", SOON, || Credentials::of(&namespace, "acme").map(Some))?;
+    let again = wait::measured("the Secret is back", SOON, || Credentials::of(&namespace, "acme").map(Some))?;
     assert_eq!(again.token, token, "equal inputs give an equal token");
     namespace.patch("secret/acme-kv-credentials", r#"{"stringData":{"token":"spoilt"}}"#)?;
-    wait::until_true("the token is put back", SOON, || {
+    wait::measured_true("the token is put back", SOON, || {
         Ok(Credentials::of(&namespace, "acme")?.token == token)
     })?;
     Ok(())

@@ -9,7 +9,7 @@ use kvfleet_e2e::{
     probe, wait,
 };
 
-/// A person is told within this.
+/// Benchmark limit for a problem to appear in status.
 const TOLD: Duration = Duration::from_secs(15);
 
 /// A spec whose pods cannot run is told in words, and put right it is followed at once: pods that never ran are made again.

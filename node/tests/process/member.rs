@@ -19,13 +19,18 @@ pub const DEV: &[&str] = &["--dev", "--data-dir", "data", "--listen", "127.0.0.1
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits until `condition` gives something; the process's log is in the panic of one that never does.
-pub fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
+pub fn eventually<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+    eventually_within(PATIENCE, what, condition)
+}
+
+/// [`eventually`] with another timeout.
+pub fn eventually_within<T>(timeout: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(begun.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        assert!(begun.elapsed() < timeout, "{what}: not within {timeout:?}");
         // There is nothing to wait on in another process but its answers.
         std::thread::sleep(Duration::from_millis(10));
     }

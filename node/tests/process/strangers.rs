@@ -18,7 +18,7 @@ use rustix::net::{AddressFamily, SocketType, bind, connect, ipproto, socket, soc
 use crate::{
     cluster::Cluster,
     http::{self, Answer, Tenant, get},
-    member::{DEV, Member, eventually},
+    member::{DEV, Member, PATIENCE, eventually_within},
     time_limit,
 };
 
@@ -157,10 +157,10 @@ fn those_who_never_read_are_let_go() {
     }
     // It is seen after a second that a client does not read.
     let begun = Instant::now();
-    eventually("a newcomer is served", || alone.call("GET", "a", b"").ok());
+    eventually_within(6 * PATIENCE, "a newcomer is served", || alone.call("GET", "a", b"").ok());
     let first = begun.elapsed();
     let slowest = alone.is_served();
-    println!("the first newcomer was served after {first:.2?}");
+    time_limit::check("first response to a new client", first, PATIENCE);
     time_limit::check("slowest request of a new client", slowest, SERVED);
 }
 

@@ -181,15 +181,18 @@ impl Load {
     /// Waits until this many more operations have had an answer.
     ///
     /// # Errors
-    /// When they have not within a minute, or a client met something that no client should meet.
+    /// When none is answered for a minute (in a benchmark run: not all within a minute), or a client met something that no client should meet.
     pub async fn more(&mut self, count: u64) -> Result<()> {
         let wanted = self.done() + count;
-        let begun = Instant::now();
+        let (mut begun, mut last) = (Instant::now(), self.done());
         while self.done() < wanted {
             if let Some(ended) = self.clients.iter().position(JoinHandle::is_finished) {
                 self.clients.swap_remove(ended).await??;
             }
             let done = self.done();
+            if done > last && !crate::time_limit::is_enforced() {
+                (begun, last) = (Instant::now(), done);
+            }
             anyhow::ensure!(
                 begun.elapsed() < PATIENCE,
                 "{done} operations were answered, then too few within {PATIENCE:?}"

@@ -105,7 +105,7 @@ fn strangers_end_no_member_and_cost_no_write() {
         descriptors: Some(DESCRIPTORS),
         ..Shape::three(Disks::Shared)
     };
-    verdict::on_fleet(shape, async |fleet| {
+    verdict::on_fleet_exclusive(shape, async |fleet| {
         let recorder = Recorder::default();
         let prefix = format!("strangers-{seed}");
         let plan = Plan {

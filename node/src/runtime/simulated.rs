@@ -5,7 +5,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -50,7 +50,7 @@ impl Process {
 
     pub(crate) fn resume(&self) {
         self.paused.store(false, Ordering::Relaxed);
-        for waker in self.waiting.lock().unwrap().drain(..) {
+        for waker in self.waiting.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             waker.wake();
         }
     }
@@ -93,7 +93,11 @@ impl<F: Future> Future for Part<F> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         if self.process.is_paused() {
-            self.process.waiting.lock().unwrap().push(context.waker().clone());
+            self.process
+                .waiting
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(context.waker().clone());
             return Poll::Pending;
         }
         self.future.as_mut().poll(context)

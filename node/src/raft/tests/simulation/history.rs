@@ -24,6 +24,7 @@ pub(super) struct Operation {
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "the history of one simulated run is small")]
 pub(super) enum Asked {
     /// A put, a delete or whatever else goes through the log.
     Write(Command),

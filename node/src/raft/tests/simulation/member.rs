@@ -99,7 +99,7 @@ impl Seat {
         let ended = runtime::simulated::within(process, Arc::clone(&self).start(life)).await;
         if ended.is_err() && !self.disk.has_power() {
             // Its power has been cut and it has noticed; the rest of it goes in the next milliseconds.
-            return Ok(std::future::pending().await);
+            return std::future::pending().await;
         }
         ended
     }
@@ -130,7 +130,7 @@ impl Seat {
             Err(error) => {
                 world.note(format!("m{at} refuses its log: {error}"));
                 world.state().refused.insert(at, error.to_string());
-                return Ok(std::future::pending().await);
+                return std::future::pending().await;
             }
         };
         self.check_recovered(&wal);

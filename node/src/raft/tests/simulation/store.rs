@@ -17,10 +17,12 @@ use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, Store, StoreEr
 #[derive(Clone, Default)]
 pub(super) struct MemoryStore(Arc<Mutex<Versions>>);
 
+/// The value of a row as of each batch that changed it.
+type RowHistory = Vec<(u64, Option<Bytes>)>;
+
 #[derive(Default)]
 struct Versions {
-    /// The value as of each batch that changed it.
-    rows: BTreeMap<(Keyspace, Vec<u8>), Vec<(u64, Option<Bytes>)>>,
+    rows: BTreeMap<(Keyspace, Vec<u8>), RowHistory>,
     last: u64,
     persisted: u64,
 }

@@ -40,8 +40,8 @@ test: ## script, unit, process and client tests; needs no root, Go or cluster
 test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
 	@dev/preflight rust python fuzz faults api cluster disk=25
 	@dev/steps cluster-downloads test fuzz
-	@dev/beside 'dev/steps cluster-programs test-simulation images' -- dev/steps faults upgrade integration
-	@dev/steps test-image test-push test-install e2e
+	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
+	@dev/steps images test-image test-push test-install e2e
 
 .PHONY: build build-tests run member images push
 build: ## compile everything (dev profile)
@@ -178,10 +178,12 @@ bench-volume-loss: ## the time from the loss of a pod and its volume to full red
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
 	@dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
-.PHONY: probe-image probe
-probe-image:
+.PHONY: image-binaries probe
+# The compilation of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
+image-binaries:
+	cargo build --release --locked -p kvfleet-operator -p kvfleet-node -p kvfleet-e2e --bin kvfleet-operator --bin kvnode --bin kvprobe
+probe:
 	@dev/images/build probe
-probe: probe-image
 	@dev/cluster/load localhost/kvfleet-probe:dev
 
 .PHONY: test-mutations

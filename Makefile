@@ -143,7 +143,7 @@ faults: ## the proof with real processes, a few rounds of each fault
 	$(FAULTS) --test-threads=3
 test-faults: ## the whole proof with real processes: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 MiB over one key, tenants of 1 and 4 GiB deleted
 	cargo build --locked --release -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 $(FAULTS) --nocapture --test-threads=1
+	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: proof/upgrade-from names the program before. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
@@ -156,10 +156,10 @@ test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to th
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load probe
 	@dev/images/build before
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
-	@dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture
+	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture
 test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade`; ROUNDS=n SECONDS=n: others
 	cargo build --locked --release -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
+	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
 
 # tokio's scheduling can be seeded under this cfg alone, so the simulation has a build of its own.
 SIMULATION := RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/simulation"
@@ -176,7 +176,7 @@ test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of 
 	  dev/cluster/run $(TEST) --test nodes -- --nocapture
 bench-volume-loss: ## the time from the loss of a pod and its volume to full redundancy, on the kind cluster
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
-	@dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
+	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
 .PHONY: image-binaries probe
 # The compilation of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
@@ -213,6 +213,21 @@ bench-rollouts: ## the time to Ready, and 20 rolling restarts under load
 bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed
 	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run failover
+
+# Test scenarios with their wall-clock limits enforced (docs/benchmarks.md, "Wall-clock limits").
+ONE_AT_A_TIME := -- --nocapture --test-threads=1
+.PHONY: bench-limits bench-limits-cluster
+bench-limits bench-limits-cluster: export KVFLEET_BARS = 1
+bench-limits: ## the wall-clock limits of the unit, process, fault and API server scenarios (root)
+	@dev/preflight rust faults api
+	cargo build --locked --release -p kvfleet-node --bin kvnode
+	$(TEST) --lib --test process $(ONE_AT_A_TIME)
+	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults $(ONE_AT_A_TIME)
+	@dev/cluster/build helm
+	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)
+bench-limits-cluster: ## the wall-clock limits of the scenarios on kind
+	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@dev/cluster/run $(TEST) --test e2e --test operator_handover $(ONE_AT_A_TIME)
 
 .PHONY: bench-tenants
 bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one

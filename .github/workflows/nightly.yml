@@ -9,7 +9,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-mutations, test-nodes, test-upgrade-cluster, lint-openapi]
+        target: [test-all, test-mutations, test-nodes, test-upgrade-cluster, bench-limits, bench-limits-cluster, lint-openapi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:

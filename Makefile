@@ -36,7 +36,7 @@ demo-local: ## three members without Kubernetes or root: write a key, kill the l
 	@dev/demo-local
 test: ## script, unit, process and client tests; needs no root, Go or cluster
 	@dev/preflight rust python disk=10
-	@dev/steps test-scripts build-tests unit test-clients
+	@dev/steps test-scripts build-tests unit+test-clients
 test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
 	@dev/preflight rust python fuzz faults api cluster disk=25
 	@dev/steps cluster-downloads test fuzz
@@ -75,9 +75,12 @@ uninstall: ## take the chart off the cluster of $KUBECONFIG; CRDs and data stay
 	@dev/cluster/uninstall
 
 .PHONY: unit t test-scripts fuzz integration smoke e2e
+# Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
+unit t: export RUST_TEST_THREADS ?= 8
 unit: ## the Rust tests that need only loopback
-	$(TEST) --quiet --lib --bins $(call select,$(UNIT_PROGRAMS))
-	$(TEST) --quiet --doc
+	$(TEST) --quiet --lib --bins
+	$(TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4
+	$(TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 t: ## the library tests whose names contain T, for example make t T=log::
 	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
 test-scripts: ## the scripts in dev, with bad input and missing tools
@@ -222,6 +225,7 @@ bench-limits: ## the wall-clock limits of the unit, process, fault and API serve
 	@dev/preflight rust faults api
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	$(TEST) --lib --test process $(ONE_AT_A_TIME)
+	clients/tests/run test_hostile.py
 	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults $(ONE_AT_A_TIME)
 	@dev/cluster/build helm
 	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)

@@ -9,7 +9,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-mutations, test-nodes, test-upgrade-cluster, bench-limits, bench-limits-cluster, lint-openapi]
+        target: [test-all, test-mutations, test-simulation SEEDS=2000, test-nodes, test-upgrade-cluster, bench-limits, bench-limits-cluster, lint-openapi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
@@ -18,6 +18,4 @@ jobs:
       - uses: ./.github/actions/setup
       - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/setup
       # The cached target directory supplies the compiled dependencies.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" CARGO_INCREMENTAL=0 "CARGO_TARGET_DIR=$HOME/.cache/kvfleet-ci/target" make "$TARGET"
-        env:
-          TARGET: ${{ matrix.target }}
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CARGO_INCREMENTAL=0 "CARGO_TARGET_DIR=$HOME/.cache/kvfleet-ci/target" make ${{ matrix.target }}

@@ -28,8 +28,8 @@ help: ## this list
 .PHONY: demo demo-local test test-all
 demo: ## kind cluster, images, chart, examples/quickstart.yaml, a put and a get
 	@dev/preflight rust cluster disk=3
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/demo
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
 demo-local: ## three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
@@ -98,10 +98,10 @@ SMOKE_TESTS := keys::two_manifests_give_a_store limits::limits_refuse_and_follow
 	failover::the_primarys_process_is_killed rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	uninstalling_the_operator_leaves_data_alone
 smoke: ## on kind: create, limits, failover, rollout, lost volume, uninstall
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
 e2e: ## all black-box tests on the kind cluster, with freshly built images
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade,$(call programs_in,e2e))) -- --test-threads=4
 
 # The operator's program among played pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the choices of a run.
@@ -156,9 +156,9 @@ upgrade: ## the program before and this one mixed in one group, one round
 	dev/cargo build --bin kvnode
 	$(UPGRADE)
 test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to this version and back, on kind, under load
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load probe
 	@dev/images/build before
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
 	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture
 test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade`; ROUNDS=n SECONDS=n: others
 	cargo build --locked --release -p kvfleet-node --bin kvnode
@@ -178,7 +178,7 @@ test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of 
 	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
 	  dev/cluster/run $(TEST) --test nodes -- --nocapture
 bench-volume-loss: ## the time from the loss of a pod and its volume to full redundancy, on the kind cluster
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
 .PHONY: image-binaries probe
@@ -210,37 +210,37 @@ bench-beside: ## puts and gets of this program and of BEFORE=commit, in short tu
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
 bench-rollouts: ## the time to Ready, and 20 rolling restarts under load
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)
 
 bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run failover
 
 # Test scenarios with their wall-clock limits enforced (docs/benchmarks.md, "Wall-clock limits").
 ONE_AT_A_TIME := -- --nocapture --test-threads=1
 .PHONY: bench-limits bench-limits-cluster
 bench-limits bench-limits-cluster: export KVFLEET_BARS = 1
-bench-limits: ## the wall-clock limits of the unit, process, fault and API server scenarios (root)
+bench-limits: ## the wall-clock limits of the unit, process, client, fault, upgrade and API server scenarios (root)
 	@dev/preflight rust faults api
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	$(TEST) --lib --test process $(ONE_AT_A_TIME)
 	clients/tests/run test_hostile.py
-	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults $(ONE_AT_A_TIME)
+	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults --test upgrade $(ONE_AT_A_TIME)
 	@dev/cluster/build helm
 	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)
 bench-limits-cluster: ## the wall-clock limits of the scenarios on kind
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run $(TEST) --test e2e --test operator_handover $(ONE_AT_A_TIME)
 
 .PHONY: bench-tenants
 bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run tenants $(or $(BARS),thousand edits namespaces uninstalled)
 
 .PHONY: bench-endurance
 bench-endurance: ## the operator's writes beside a load, and a stopped API server, 10 min each; BARS=outage for one
-	@KUBECONFIG=$(OWN_KUBECONFIG) dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run endurance $(or $(BARS),writes outage)
 
 .PHONY: features

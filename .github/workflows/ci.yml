@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0}   # the chart and upgrade tests use older commits
+        with: {fetch-depth: 0, persist-credentials: false}   # the chart and upgrade tests use older commits
       - id: setup
         uses: ./.github/actions/setup
       # Incremental build data would exceed the size limit of the cache.

@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0}   # the chart and upgrade tests use older commits
+        with: {fetch-depth: 0, persist-credentials: false}   # the chart and upgrade tests use older commits
       - uses: ./.github/actions/setup
       - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/setup
       # The cached target directory supplies the compiled dependencies.

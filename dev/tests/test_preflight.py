@@ -27,9 +27,9 @@ def checkout():
         yield directory
 
 
-def preflight(checkout, *needs):
+def preflight(checkout, *needs, **variables):
     """Runs the script without root. Returns its exit status and its error lines."""
-    environment = {"PATH": str(checkout / "bin"), "HOME": str(checkout)}
+    environment = {"PATH": str(checkout / "bin"), "HOME": str(checkout), **variables}
     user = NOBODY if os.geteuid() == 0 else None
     result = subprocess.run([checkout / "dev/preflight", *needs], env=environment, user=user, check=False, capture_output=True, text=True)
     return result.returncode, result.stderr.splitlines()
@@ -60,6 +60,18 @@ def test_a_target_directory_of_another_user_is_named(checkout):
     status, errors = preflight(checkout, "disk=1")
     assert status == 1
     assert "target is not writable" in errors[0]
+
+
+def test_an_unusable_temporary_directory_is_named(checkout):
+    status, errors = preflight(checkout, "disk=1", TMPDIR="/proc")
+    assert status == 1
+    assert errors[-1].startswith("error: /proc has 0 MiB free") and "set TMPDIR" in errors[-1]
+
+
+def test_a_go_that_rejects_the_module_is_named(checkout):
+    (checkout / "bin/go").symlink_to(shutil.which("false"))
+    _, errors = preflight(checkout, "verify")
+    assert any("go is too old" in error and "install Go" in error for error in errors), errors
 
 
 def test_a_failed_download_of_crates_is_named(tmp_path):

@@ -178,7 +178,9 @@ pub async fn lose_quorum_and_rebuild(run: &Run<'_>) -> Result<()> {
             .await?;
         run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
             .await?;
-        run.until_so("there is a verdict", &|site| !verdict(site).is_empty()).await?;
+        // `Accepted` is provisional: the request is still refused if the members become unreachable before a survivor is chosen.
+        let is_final = |site: &Site| !matches!(site.cluster().text("/status/shards/0/rebuild/phase"), "" | "Accepted");
+        run.until_so("the verdict is final", &is_final).await?;
         if !verdict(&run.site.borrow()).contains("Available said MembersUnreachable") {
             return Ok(());
         }

@@ -96,14 +96,15 @@ pub fn last_words(words: String) {
     }
 }
 
-/// openraft tells at `info` what we would call `debug`, several lines for every vote: it is heard one step later, and in full at `trace`.
+/// openraft logs every failed request with its internal state, so it appears only at `debug` and `trace`. Changes of a peer's state and
+/// fatal errors have lines of their own.
 fn filter(level: LogLevel) -> Targets {
     let (own, consensus) = match level {
         LogLevel::Trace => (LevelFilter::TRACE, LevelFilter::TRACE),
         LogLevel::Debug => (LevelFilter::DEBUG, LevelFilter::INFO),
-        LogLevel::Info => (LevelFilter::INFO, LevelFilter::WARN),
-        LogLevel::Warn => (LevelFilter::WARN, LevelFilter::WARN),
-        LogLevel::Error => (LevelFilter::ERROR, LevelFilter::ERROR),
+        LogLevel::Info => (LevelFilter::INFO, LevelFilter::OFF),
+        LogLevel::Warn => (LevelFilter::WARN, LevelFilter::OFF),
+        LogLevel::Error => (LevelFilter::ERROR, LevelFilter::OFF),
     };
     Targets::new().with_default(own).with_target("openraft", consensus)
 }
@@ -118,7 +119,8 @@ mod tests {
     fn consensus_is_quieter_than_we_are() {
         assert!(filter(LogLevel::Info).would_enable("kvfleet_node::lifecycle", &Severity::INFO));
         assert!(!filter(LogLevel::Info).would_enable("openraft::engine", &Severity::INFO));
-        assert!(filter(LogLevel::Info).would_enable("openraft::engine", &Severity::WARN));
+        assert!(!filter(LogLevel::Info).would_enable("openraft::engine", &Severity::ERROR));
+        assert!(filter(LogLevel::Debug).would_enable("openraft::engine", &Severity::WARN));
         assert!(filter(LogLevel::Trace).would_enable("openraft::engine", &Severity::TRACE));
         assert!(!filter(LogLevel::Error).would_enable("openraft::engine", &Severity::WARN));
     }

@@ -34,6 +34,7 @@ mod service;
 mod session;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
+mod states;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
@@ -52,4 +53,5 @@ pub use own::{Identified, TransportSettings};
 pub use packing::Traffic;
 pub use service::{Reply, Request, Service};
 pub(crate) use session::LOG_STREAM;
+pub use states::PeerStates;
 pub use transport::{Transport, TransportError};

@@ -12,6 +12,7 @@
 use std::{
     collections::BTreeMap,
     io,
+    net::IpAddr,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -126,6 +127,17 @@ struct Known {
     /// Why it was refused, if it was.
     refused: Option<HelloError>,
     at: Instant,
+    /// The address from which it last dialed this member.
+    source: Option<IpAddr>,
+}
+
+/// The result of an exchange of hellos.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Greeted {
+    /// The newest wire format that both ends know.
+    pub(super) format: u8,
+    /// The id of the other end.
+    pub(super) member: u64,
 }
 
 impl Greeter {
@@ -149,6 +161,25 @@ impl Greeter {
         members.get(&member).map(|known| known.levels)
     }
 
+    /// The address from which `member` last dialed this member.
+    pub(super) fn source_of(&self, member: u64) -> Option<IpAddr> {
+        self.members.lock().unwrap_or_else(PoisonError::into_inner).get(&member)?.source
+    }
+
+    /// Records that `member` has dialed from `source`.
+    pub(super) fn set_source(&self, member: u64, source: IpAddr) {
+        if let Some(known) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+            known.source = Some(source);
+        }
+    }
+
+    /// Forgets a source at which `member` was not found, unless a newer one has replaced it.
+    pub(super) fn forget_source(&self, member: u64, source: IpAddr) {
+        if let Some(known) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+            known.source.take_if(|known| *known == source);
+        }
+    }
+
     /// An item for each hello of `member` from now on, whoever dialed. It ends for a reader that is [`MOST_KNOWN`] hellos behind.
     pub(super) fn hellos_of(&self, member: u64) -> impl Stream<Item = ()> + use<> {
         stream::unfold(self.senders.subscribe(), move |mut senders| async move {
@@ -162,8 +193,8 @@ impl Greeter {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Says hello and hears the other's. The newest format that both know.
-    pub(super) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: &mut S) -> Result<u8, HelloError> {
+    /// Says hello and hears the other's.
+    pub(super) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: &mut S) -> Result<Greeted, HelloError> {
         let greeted = async {
             frame::send(stream, &self.own.encode()).await.map_err(ended)?;
             read(stream).await
@@ -171,9 +202,9 @@ impl Greeter {
         let heard = tokio::time::timeout(LIMIT, greeted).await.unwrap_or(Err(HelloError::Late));
         match heard {
             Ok(theirs) => {
-                let format = self.format_with(&theirs);
+                let (format, member) = (self.format_with(&theirs), theirs.sender);
                 self.remember(theirs, format.as_ref().err().cloned());
-                format
+                format.map(|format| Greeted { format, member })
             }
             Err(error) => {
                 if !matches!(error, HelloError::Ended(_)) {
@@ -228,6 +259,7 @@ impl Greeter {
             levels: theirs.levels,
             refused,
             at: Instant::now(),
+            source: members.get(&theirs.sender).and_then(|known| known.source),
         };
         members.insert(theirs.sender, known);
         // An error only says that no dial is under way.

@@ -20,6 +20,7 @@ use tokio::{
 use super::{
     connection::Connection,
     error::CallError,
+    hello::Greeted,
     lane::Lane,
     piggyback::{Ends, Piggyback},
 };
@@ -31,6 +32,9 @@ const DIAL_LIMIT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// … up to this: a member that comes back is found within a heartbeat or two.
 const LONGEST_PAUSE: Duration = Duration::from_millis(160);
+/// The lifetime of a connection that another member has answered. It refuses every request, which tells callers that their member was
+/// replaced; but a cached name may lead there too, so the name is dialed again.
+const MISDIRECTED_LIFETIME: Duration = Duration::from_secs(1);
 
 /// A member and where it is looked for.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -54,7 +58,25 @@ impl PeerAddress {
     }
 }
 
-pub(super) type Dialed = Result<Arc<Connection>, String>;
+pub(super) type Dialed = Result<Open, String>;
+
+/// An established connection.
+#[derive(Clone)]
+pub(super) struct Open {
+    connection: Arc<Connection>,
+    /// Set when another member than the target has answered.
+    expires: Option<Instant>,
+}
+
+impl Open {
+    pub(super) fn reaches_target(&self) -> bool {
+        self.expires.is_none()
+    }
+
+    fn is_usable(&self) -> bool {
+        self.connection.is_open() && self.expires.is_none_or(|at| Instant::now() < at)
+    }
+}
 
 /// How a connection is made: with mutual TLS over TCP, but for the simulation.
 pub(super) trait Dialer: Send + Sync {
@@ -77,15 +99,19 @@ impl Caller {
     /// When the two ends know no common format.
     pub(super) async fn start(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Dialed {
         let Caller { ends, lane, piggyback } = self;
-        let format = piggyback.greeter.greet(&mut stream).await.map_err(|error| error.to_string())?;
-        Ok(Arc::new(Connection::start(stream, Ends { format, ..ends }, lane, piggyback)))
+        let Greeted { format, member } = piggyback.greeter.greet(&mut stream).await.map_err(|error| error.to_string())?;
+        let is_misdirected = ends.target != 0 && member != ends.target;
+        Ok(Open {
+            connection: Arc::new(Connection::start(stream, Ends { format, ..ends }, lane, piggyback)),
+            expires: is_misdirected.then(|| Instant::now() + MISDIRECTED_LIFETIME),
+        })
     }
 }
 
 enum Slot {
     Idle,
     Dialing(Shared<BoxFuture<'static, Dialed>>),
-    Open(Arc<Connection>),
+    Open(Open),
     /// The last attempt failed.
     Paused {
         until: Instant,
@@ -119,11 +145,11 @@ impl Link {
     ///
     /// # Errors
     /// Why there is none. Nothing was sent.
-    pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Dialed {
+    pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Result<Arc<Connection>, String> {
         let dialing = {
             let mut slot = self.slot();
             match &*slot {
-                Slot::Open(connection) if connection.is_open() => return Ok(Arc::clone(connection)),
+                Slot::Open(open) if open.is_usable() => return Ok(Arc::clone(&open.connection)),
                 Slot::Paused { until, reason } if Instant::now() < *until => return Err(reason.clone()),
                 Slot::Dialing(dialing) => dialing.clone(),
                 Slot::Idle | Slot::Open(_) | Slot::Paused { .. } => {
@@ -133,7 +159,7 @@ impl Link {
                 }
             }
         };
-        dialing.await
+        dialing.await.map(|open| open.connection)
     }
 
     fn dial(self: &Arc<Self>, dialer: &dyn Dialer) -> Shared<BoxFuture<'static, Dialed>> {
@@ -144,16 +170,24 @@ impl Link {
             let dialed = dialed.unwrap_or_else(|_| Err(format!("no connection, or no hello, within {DIAL_LIMIT:?}")));
             let mut failures = link.failures.lock().unwrap_or_else(PoisonError::into_inner);
             *link.slot() = match &dialed {
-                Ok(connection) => {
+                Ok(open) => {
                     *failures = 0;
-                    Slot::Open(Arc::clone(connection))
+                    if open.reaches_target() {
+                        link.caller.piggyback.states.up(&link.peer);
+                    } else {
+                        link.caller
+                            .piggyback
+                            .states
+                            .down(&link.peer, "another member answers at its address");
+                    }
+                    Slot::Open(open.clone())
                 }
                 Err(reason) => {
                     let pause = LONGEST_PAUSE.min(FIRST_PAUSE.saturating_mul(1 << (*failures).min(8)));
                     *failures = failures.saturating_add(1);
                     // Who asks for a name says itself what became of it.
                     if *failures == 1 && link.peer.id != 0 {
-                        tracing::info!(member = format_args!("{:x}", link.peer.id), address = link.peer.address, lane = ?link.caller.lane, reason, "cannot connect to a member; trying again when it is needed");
+                        link.caller.piggyback.states.down(&link.peer, reason);
                     }
                     Slot::Paused {
                         until: Instant::now() + pause,

@@ -63,7 +63,7 @@ impl Port {
         // No stranger any more.
         drop(seat);
         let Some(_place) = self.place(caller).await else { return };
-        let reason = session::serve(stream, &self.own).await;
+        let reason = session::serve(stream, &self.own, Some(caller.ip())).await;
         tracing::debug!(%caller, reason, "a peer connection ended");
     }
 

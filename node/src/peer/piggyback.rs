@@ -11,6 +11,7 @@ use super::{
     frame::Header,
     hello::{Greeter, Hello},
     packing::Packing,
+    states::PeerStates,
 };
 
 /// Shared by all connections.
@@ -20,6 +21,7 @@ pub(super) struct Piggyback {
     pub(super) space: Arc<DiskSpace>,
     pub(super) greeter: Greeter,
     pub(super) packing: Arc<Packing>,
+    pub(super) states: PeerStates,
 }
 
 /// Who speaks to whom.
@@ -40,6 +42,7 @@ impl Piggyback {
             space: Arc::new(DiskSpace::default()),
             greeter: Greeter::new(own),
             packing: Arc::new(Packing::new(compress_above)),
+            states: PeerStates::default(),
         }
     }
 

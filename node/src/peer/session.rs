@@ -1,7 +1,7 @@
 //! The answering end of one connection. In: a caller that has shown a certificate of this cluster's members. Out: its requests, checked
 //! to be for this very member, handed to the [`Service`]; and its answers. Absent: what a request does.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use tokio::{
@@ -13,6 +13,7 @@ use super::{
     budget::Budget,
     error::Refusal,
     frame::{self, Header, Kind, Method},
+    hello::Greeted,
     outgoing::{self, Outgoing},
     own::Own,
     packing,
@@ -24,15 +25,18 @@ const IDLE_LIMIT: Duration = Duration::from_secs(180);
 /// How many appends of one connection may wait for the log; then the caller is held up.
 const APPENDS: usize = 64;
 
-/// Serves one connection until it ends; the reason is for the log.
-pub(super) async fn serve<S>(mut stream: S, own: &Own) -> String
+/// Serves one connection until it ends; the reason is for the log. `source` is the address of the caller.
+pub(super) async fn serve<S>(mut stream: S, own: &Own, source: Option<IpAddr>) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let format = match own.piggyback.greeter.greet(&mut stream).await {
-        Ok(format) => format,
+    let Greeted { format, member } = match own.piggyback.greeter.greet(&mut stream).await {
+        Ok(greeted) => greeted,
         Err(error) => return error.to_string(),
     };
+    if let Some(source) = source {
+        own.piggyback.greeter.set_source(member, source);
+    }
     let (reader, writer) = tokio::io::split(stream);
     let (outgoing, waiting) = mpsc::unbounded_channel();
     tokio::select! {

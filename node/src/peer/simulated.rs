@@ -30,7 +30,7 @@ impl Answering {
 
     /// Serves one caller until it leaves; the reason is for the log.
     pub(crate) async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> String {
-        session::serve(stream, &self.0).await
+        session::serve(stream, &self.0, None).await
     }
 
     /// The member's transport, which calls others through `connect`. `listening` is aborted when it closes.

@@ -3,6 +3,7 @@
 mod bytes;
 mod frames;
 mod greeting;
+mod stale_names;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 

@@ -13,12 +13,14 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     lane::Lane,
-    link::{Caller, Dialed, Dialer},
+    link::{Caller, Dialed, Dialer, Open},
 };
 use crate::tls::TlsDirectory;
 
 /// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
+/// How long a dial by name may stay silent before the source of the member's last hello is tried, and how long that may stay silent.
+const SOURCE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How many hellos of a member start a lookup, in one dial: as many as there are lanes.
 const MOST_EXTRA_LOOKUPS: usize = 4;
 /// Lookups of all dials together. Each holds one of Raft's 64 blocking threads, and the log needs some too.
@@ -39,22 +41,60 @@ impl TlsDialer {
 
 impl Dialer for TlsDialer {
     fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
-        let (tls, lookups) = (self.tls.client(), Arc::clone(&self.lookups));
+        let (tls, lookups) = (TlsConnector::from(self.tls.client()), Arc::clone(&self.lookups));
         let hellos = caller.piggyback.greeter.hellos_of(caller.ends.target);
         async move {
             let resolve = || counted(&lookups, lookup_host(address.clone()).map(|found| found.map(Iterator::collect)));
-            let tcp = connect(caller.lane, resolve, hellos).await.map_err(|error| error.to_string())?;
-            tcp.set_nodelay(true).map_err(|error| error.to_string())?;
-            // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
-            let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
-            let stream = TlsConnector::from(tls)
-                .connect(name, tcp)
-                .await
-                .map_err(|error| error.to_string())?;
-            caller.start(stream).await
+            let at_source = async {
+                loop {
+                    tokio::time::sleep(SOURCE_TIMEOUT).await;
+                    if let Some(open) = dial_source(&tls, &address, &caller).await {
+                        return open;
+                    }
+                }
+            };
+            let connected = tokio::select! {
+                biased;
+                connected = connect(caller.lane, resolve, hellos) => connected,
+                open = at_source => return Ok(open),
+            };
+            let by_name = match connected {
+                Ok(tcp) => handshake(&tls, tcp, caller.clone()).await,
+                Err(error) => Err(error.to_string()),
+            };
+            if by_name.as_ref().is_ok_and(Open::reaches_target) {
+                return by_name;
+            }
+            dial_source(&tls, &address, &caller).await.map_or(by_name, Ok)
         }
         .boxed()
     }
+}
+
+async fn handshake(tls: &TlsConnector, tcp: TcpStream, caller: Caller) -> Dialed {
+    tcp.set_nodelay(true).map_err(|error| error.to_string())?;
+    // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
+    let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
+    let stream = tls.connect(name, tcp).await.map_err(|error| error.to_string())?;
+    caller.start(stream).await
+}
+
+/// Dials the address from which the member's last hello came, at the port of `address`. Resolvers cache a name for 30 s, during which a
+/// restarted pod has a new address. The source may also be a proxy's, so the connection counts only if the member itself answers.
+async fn dial_source(tls: &TlsConnector, address: &str, caller: &Caller) -> Option<Open> {
+    if address.parse::<SocketAddr>().is_ok() {
+        return None;
+    }
+    let (greeter, member) = (&caller.piggyback.greeter, caller.ends.target);
+    let source = SocketAddr::new(greeter.source_of(member)?, address.rsplit_once(':')?.1.parse().ok()?);
+    let open = match tokio::time::timeout(SOURCE_TIMEOUT, TcpStream::connect(source)).await {
+        Ok(Ok(tcp)) => handshake(tls, tcp, caller.clone()).await.ok().filter(Open::reaches_target),
+        Ok(Err(_)) | Err(_) => None,
+    };
+    if open.is_none() {
+        greeter.forget_source(member, source.ip());
+    }
+    open
 }
 
 /// Runs `lookup` once there is room. The system's resolver cannot be interrupted, so it counts until it ends, also after its dial.

@@ -32,6 +32,7 @@ use super::{
     own::{Identified, Own, TransportSettings},
     packing::Traffic,
     service::Service,
+    states::PeerStates,
     tls_dialer::TlsDialer,
 };
 use crate::{connections, runtime, tls::TlsDirectory};
@@ -147,6 +148,11 @@ impl Transport {
     /// The room of the members' disks, as far as it is heard here.
     pub fn disk_space(&self) -> &Arc<DiskSpace> {
         &self.inner.own.piggyback.space
+    }
+
+    /// The log of peers that go down and come back.
+    pub fn peer_states(&self) -> &PeerStates {
+        &self.inner.own.piggyback.states
     }
 
     /// What a member said of feature levels when it was last connected; none before that.

@@ -4,11 +4,8 @@ updates:
     directory: /
     schedule: {interval: weekly}
     groups:
-      compatible: {update-types: [minor, patch]}
-    # Pinned exactly, and measured at that version: a person changes them (docs/adr/0001).
-    ignore:
-      - dependency-name: fjall
-      - dependency-name: openraft
+      # fjall and openraft get pull requests of their own: an upgrade needs the fault tests and the benchmarks (docs/adr/0001).
+      compatible: {update-types: [minor, patch], exclude-patterns: [fjall, openraft]}
   - package-ecosystem: github-actions
     directory: /
     schedule: {interval: monthly}

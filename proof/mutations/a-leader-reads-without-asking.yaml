@@ -1,12 +1,12 @@
 proves: a leader that was stopped and replaced is seen to answer from the past, if it does not ask a quorum before a read
 file: node/src/raft/read/linearizable.rs
 find: |2-
-      match core.raft.get_read_log_id(LinearizerOption::new(Some(oldest), true)).await {
+      match core.raft.get_read_log_id(option).await {
 replace: |2-
       if let Some(applied) = core.views.latest().applied() {
           return ReadAnswer::At { index: applied.index, stamp_ms };
       }
-      match core.raft.get_read_log_id(LinearizerOption::new(Some(oldest), true)).await {
+      match core.raft.get_read_log_id(option).await {
 prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "frozen::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_FREEZES: "40"}

@@ -62,7 +62,8 @@ impl App {
 
     async fn may_have(&self, tenant: TenantId, prefix: String, deadline: Instant) -> Result<bool, Failure> {
         let point = self.group.read_barrier(deadline).await?;
-        let look = move || point.view.may_have(tenant, &prefix, point.now_ms);
+        // As of the log's time: a record whose expiry the log has not recorded could come back, so it must be deleted.
+        let look = move || point.view.may_have(tenant, &prefix, point.view.stamp_ms());
         blocking(&self.lanes.scans, tenant, deadline, look).await
     }
 

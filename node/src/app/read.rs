@@ -121,17 +121,20 @@ impl App {
         answer: impl Fn(&Record, u64) -> u64,
     ) -> Result<Found, Failure> {
         let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
-        let (admission, point) = self.point(principal, &action, reading, deadline).await?;
+        let (admission, mut point) = self.point(principal, &action, reading, deadline).await?;
         let tenant = admission.tenant().id;
-        let seen = Seen::of(&point, tenant);
-        let recalled = point
-            .view
-            .recall(tenant, key, seen.now_ms)
-            .map_err(|error| failure::store(&error))?;
-        let record = match recalled {
+        // As of the log's time first, to notice an expiry that the log has not recorded.
+        let stamp_ms = point.view.stamp_ms();
+        let recalled = point.view.recall(tenant, key, stamp_ms).map_err(|error| failure::store(&error))?;
+        let mut record = match recalled {
             Some(record) => record,
             None => Box::pin(self.look_at(&point, tenant, key, deadline)).await?,
         };
+        if record.take_if(|record| record.is_expired(point.now_ms)).is_some() && reading.consistency == Consistency::Linearizable {
+            point = Box::pin(self.group.record_time(point, deadline)).await?;
+            record = Box::pin(self.look_at(&point, tenant, key, deadline)).await?;
+        }
+        let seen = Seen::of(&point, tenant);
         if record.is_some() && admission.tenant().config.limits.evicts() {
             self.group.note_read(tenant, key, seen.revision);
         }
@@ -155,9 +158,32 @@ impl App {
         })
     }
 
+    /// Reads a record from the store, as of the view's stamp.
     async fn look_at(&self, point: &ReadPoint, tenant: TenantId, key: &str, deadline: Instant) -> Result<Option<Record>, Failure> {
-        let (view, key, now_ms) = (Arc::clone(&point.view), key.to_owned(), point.now_ms);
-        blocking(&self.lanes.points, tenant, deadline, move || view.get(tenant, &key, now_ms)).await
+        let (view, key) = (Arc::clone(&point.view), key.to_owned());
+        blocking(&self.lanes.points, tenant, deadline, move || {
+            view.get(tenant, &key, view.stamp_ms())
+        })
+        .await
+    }
+
+    /// [`App::point`] for a read of many records. A linearizable one waits until the log has recorded every expiry of the tenant.
+    async fn point_for_many(
+        &self,
+        principal: &Principal,
+        action: &Action<'_>,
+        reading: Reading,
+        deadline: Instant,
+    ) -> Result<(Admission, ReadPoint), Failure> {
+        let (admission, mut point) = self.point(principal, action, reading, deadline).await?;
+        if reading.consistency == Consistency::Linearizable && point.view.may_have_unrecorded_expiry(point.now_ms) {
+            let (view, tenant, now_ms) = (Arc::clone(&point.view), admission.tenant().id, point.now_ms);
+            let search = move || view.has_unrecorded_expiry(tenant, now_ms);
+            if Box::pin(blocking(&self.lanes.scans, tenant, deadline, search)).await? {
+                point = Box::pin(self.group.record_time(point, deadline)).await?;
+            }
+        }
+        Ok((admission, point))
     }
 
     /// A page of records. `begin` makes the empty page, as of a moment (Unix milliseconds) and with memory for what it may hold.
@@ -176,7 +202,7 @@ impl App {
         begin: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<Listing<P, Reached>, Failure> {
         let action = Action::new(tenant, Verb::List, Keys::Range(&range), limits.memory);
-        let (admission, point) = self.point(principal, &action, reading, deadline).await?;
+        let (admission, point) = self.point_for_many(principal, &action, reading, deadline).await?;
         let limits = ScanLimits {
             items: limits.items,
             rows: admission.estimate().rows,
@@ -204,7 +230,7 @@ impl App {
         begin: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<Listing<P, usize>, Failure> {
         let action = Action::new(tenant, Verb::List, Keys::Many(&keys), memory);
-        let (admission, point) = self.point(principal, &action, reading, deadline).await?;
+        let (admission, point) = self.point_for_many(principal, &action, reading, deadline).await?;
         let cache = admission.tenant().config.limits.evicts().then(|| self.group.clone());
         self.fill((&admission, point), held, deadline, begin, move |point, tenant, is_wanted, page| {
             let Some(group) = &cache else {

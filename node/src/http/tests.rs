@@ -5,6 +5,7 @@ mod bodies;
 mod caches;
 mod changes;
 mod docs;
+mod expiry;
 mod failures;
 mod feeds;
 mod limits;

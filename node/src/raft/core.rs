@@ -4,6 +4,7 @@
 pub(super) mod charge;
 pub(super) mod data_faults;
 pub(super) mod leader;
+mod silence;
 
 use std::{
     collections::BTreeSet,
@@ -20,7 +21,7 @@ use tokio::{
     time::Instant,
 };
 
-use self::{data_faults::DataFaults, leader::Leadership};
+use self::{data_faults::DataFaults, leader::Leadership, silence::Silence};
 use super::{
     engine::{state_machine::StateMachine, types::Types},
     settings::GroupSettings,
@@ -47,6 +48,7 @@ pub(crate) struct Core {
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) removed: watch::Sender<bool>,
+    pub(super) silence: Silence,
     started: Instant,
     draining: AtomicBool,
     recovered: AtomicBool,
@@ -65,6 +67,7 @@ impl Core {
         faults: Arc<DataFaults>,
     ) -> Self {
         Core {
+            silence: Silence::new(&settings),
             settings,
             raft,
             wal,

@@ -16,7 +16,7 @@ use super::{
         types::LogId,
     },
     error::{InitializeError, MembershipError, NotEverywhere, ProposeError, ReadError, StartError, TransferError},
-    leadership::{leader_health::Stall, status::GroupStatus, transfer::transfer},
+    leadership::{heartbeats, leader_health::Stall, status::GroupStatus, transfer::transfer},
     membership::{finish::finish_changes, form::initialize, join::Gatekeeper, removal::learn_of_removal, report},
     network::Network,
     parts::Parts,
@@ -120,6 +120,7 @@ impl Group {
         let core = &parts.core;
         core.own([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),
+            runtime::spawn(heartbeats::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),
             runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictions))),
@@ -302,6 +303,15 @@ impl Group {
     /// [`ReadError`].
     pub async fn read_for(&self, payer: Option<TenantId>, barrier: Barrier, deadline: Instant) -> Result<ReadPoint, ReadError> {
         self.reads.read(barrier, payer, deadline).await
+    }
+
+    /// Replaces the point of a linearizable read with one whose time is in the log, so that what has expired by then never comes back.
+    /// Costs a write unless another one has advanced the time already.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn record_time(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, ReadError> {
+        self.parts.time.record(point, deadline).await
     }
 
     /// What each tenant may send by this member.

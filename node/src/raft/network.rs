@@ -49,7 +49,7 @@ const WINDOW_BYTES: usize = 16 << 20;
 /// An append of fewer bytes than this is alone under way. Entries that come meanwhile fill the next one: otherwise a busy leader sends every
 /// handful of them by itself, and each costs the follower a flush, an answer and several changes of threads.
 const WORTH_OVERLAPPING: usize = 64 << 10;
-/// A follower that takes longer than this to store entries is tried again: its process exits at 3 s.
+/// A follower that takes longer than this to store entries is tried again.
 const APPEND_LIMIT: Duration = Duration::from_secs(5);
 
 type Error = RPCError<Types>;

@@ -9,7 +9,7 @@ use super::{
     evict::Evictions,
     leadership::{leader_health::LeaderHealth, status::StatusWatch},
     membership::{carry_out::Changes, join::Joins},
-    read::freshness::Freshness,
+    read::{expiry::TimeRecorder, freshness::Freshness},
     snapshot::transfers::Transfers,
     upkeep::{
         compare_digests::Digests,
@@ -28,6 +28,7 @@ pub(super) struct Parts {
     pub(super) health: Arc<LeaderHealth>,
     pub(super) writes: Arc<Writes>,
     pub(super) freshness: Arc<Freshness>,
+    pub(super) time: TimeRecorder,
     pub(super) changes: Arc<Changes>,
     pub(super) joins: Joins,
     pub(super) transfers: Arc<Transfers>,
@@ -53,6 +54,7 @@ impl Parts {
         let changes = Arc::new(Changes::new(Arc::clone(&core)));
         Parts {
             status: Arc::new(StatusWatch::new(Arc::clone(&core))),
+            time: TimeRecorder::new(Arc::clone(&core), Arc::clone(&writes)),
             joins: Joins::new(Arc::clone(&writes), Arc::clone(&changes)),
             log_cutter: Arc::new(LogCutter::new(Arc::clone(&core), Arc::clone(&retention), Arc::clone(&transfers))),
             digests: Arc::new(Digests::new(Arc::clone(&core))),

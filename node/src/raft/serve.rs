@@ -86,7 +86,12 @@ async fn answer(parts: &Arc<Parts>, Request { sender, method, body }: Request) -
         }
         Method::Vote | Method::PreVote => {
             let request = VoteRequest::<Types>::decode(body)?;
+            // A transfer's vote is for the term after that of the leader who asked for it. A delayed one cannot depose a later leader,
+            // because a term has only one.
             if !request.leadership_transfer && core.may_have_promised() {
+                return Ok(None);
+            }
+            if method == Method::PreVote && !core.silence.allows_pre_vote() {
                 return Ok(None);
             }
             let answer = match method {

@@ -7,8 +7,8 @@ use openraft::{Config, SnapshotPolicy};
 
 use super::error::StartError;
 
-/// openraft wants two longest elections between two looks for a lost quorum, and less than this is nervous.
-const PROBE_MS: u64 = 1_200;
+/// The longest round trip between members that handovers and replacements allow for.
+const ROUND_TRIP: Duration = Duration::from_millis(250);
 
 /// A follower that lacks much is told of each message that it has stored, and the next is on its way by then: longer ones gain nothing.
 const MESSAGE_ENTRIES: u64 = 1_024;
@@ -51,6 +51,11 @@ impl GroupSettings {
         2 * self.election_timeout
     }
 
+    /// The age up to which an acknowledgement shows that a follower is running now. The age counts from the sending of the request.
+    pub(super) fn recent_ack(&self) -> Duration {
+        2 * self.heartbeat_interval + ROUND_TRIP.min(self.election_timeout / 3)
+    }
+
     pub(super) fn openraft(&self) -> Result<Arc<Config>, StartError> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let election = millis(self.election_timeout);
@@ -67,7 +72,9 @@ impl GroupSettings {
             enable_leader_restore: Some(false),
             // A member that lost its disk comes back under another id.
             allow_log_reversion: None,
-            quorum_loss_probe_interval: Some(PROBE_MS.max(longest.saturating_mul(2))),
+            // `leadership::heartbeats` sends the heartbeats, and suspends them without a quorum.
+            enable_heartbeat: false,
+            quorum_loss_probe_interval: None,
             max_payload_entries: self.max_batch.min(MESSAGE_ENTRIES),
             max_append_entries: Some(self.max_batch),
             api_batch_capacity: self.max_batch,
@@ -80,9 +87,14 @@ impl GroupSettings {
             backoff: "20ms 40ms ...160ms".to_owned(),
             ..Config::default()
         };
-        config
+        let config = config
             .validate()
-            .map(Arc::new)
-            .map_err(|error| StartError::Settings { reason: error.to_string() })
+            .map_err(|error| StartError::Settings { reason: error.to_string() })?;
+        // Validated as the real interval above. With its own heartbeats off, openraft uses the setting as the timeout of a heartbeat,
+        // and a fifth of it as the resolution of the election timer.
+        Ok(Arc::new(Config {
+            heartbeat_interval: config.election_timeout_min - 1,
+            ..config
+        }))
     }
 }

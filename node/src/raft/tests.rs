@@ -13,6 +13,7 @@ mod forming;
 mod gate;
 mod grouping;
 mod inflow;
+mod latency;
 mod losing;
 mod messages;
 mod raising;

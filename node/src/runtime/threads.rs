@@ -19,7 +19,11 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 /// One: openraft's core is one task that everything else of Raft waits for, so a second thread would mostly pass it work; each such pass is a
 /// system call. A second only helps where packing or TLS fill the first, and the former is done aside.
+///
+/// Safety depends on it too. openraft 0.10.0-alpha.37 checks for a change of leader and then reads the commit index, without an await in
+/// between. On a second thread its core could run between the two, and a follower could commit the wrong entry (docs/adr/0045).
 const RAFT_WORKERS: usize = 1;
+const _: () = assert!(RAFT_WORKERS == 1, "upgrade openraft before Raft gets a second thread");
 
 /// Health, metrics and admin together: few requests, and none of a tenant.
 const MEMBER_WORKERS: usize = 1;

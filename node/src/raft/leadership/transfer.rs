@@ -54,11 +54,11 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
     }
 }
 
-/// The voter that answered last among those that have the last entry and have answered within two heartbeats.
+/// The voter that answered last among those that have the last entry and have answered recently.
 fn successor(core: &Core, metrics: &RaftMetrics<Types>, eligible: impl Fn(u64) -> bool) -> Option<u64> {
     let matched = metrics.replication.as_ref()?;
     let heard = metrics.heartbeat.as_ref()?;
-    let fresh = 2 * core.settings.heartbeat_interval;
+    let fresh = core.settings.recent_ack();
     let candidates = metrics
         .membership_config
         .voter_ids()

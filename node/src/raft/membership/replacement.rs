@@ -94,7 +94,7 @@ fn spares(core: &Core, now: &RaftMetrics<Types>, old: u64, committed: Option<Log
             voters.len()
         ));
     }
-    let fresh = 2 * core.settings.heartbeat_interval;
+    let fresh = core.settings.recent_ack();
     let age = |id: &u64| heard.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
     if age(&old).is_some_and(|age| age <= fresh) {
         return Some(format!("member {old:x} takes part: stop it before it is replaced"));

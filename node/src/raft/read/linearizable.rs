@@ -142,7 +142,8 @@ pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadAnswer {
         Barrier::Quorum => Duration::ZERO,
         Barrier::Lease => core.settings.lease() / 2,
     };
-    match core.raft.get_read_log_id(LinearizerOption::new(Some(oldest), true)).await {
+    let option = LinearizerOption::new(Some(oldest), core.silence.allows_heartbeats());
+    match core.raft.get_read_log_id(option).await {
         Ok((read, _)) => ReadAnswer::At {
             index: read.index(),
             stamp_ms,

@@ -123,7 +123,10 @@ async fn a_new_member_gets_a_snapshot() {
     let joiner = fleet.join().await;
     fleet.change(leader, Change::AddLearner(fleet.learner(joiner))).await;
     until_applied(&fleet, joiner, Some(purged)).await;
-    assert_eq!(fleet.group(joiner).snapshots().received, 1);
+    // The snapshot is counted after it was installed.
+    fleet
+        .until(joiner, "counting its snapshot", |group| group.snapshots().received == 1)
+        .await;
     let id = fleet.seats[joiner].id;
     fleet.change(leader, Change::Promote { id }).await;
     fleet.until_ready(joiner).await;

@@ -11,6 +11,8 @@ use crate::{
 const USAGE_ROWS: usize = 10_000;
 /// How many are searched for those of one tenant: some 100 ms.
 const SEARCHED_ROWS: usize = 100_000;
+/// Rows of other tenants that a search for an unrecorded expiry skips before it assumes one.
+const UNRECORDED_ROWS: usize = 256;
 /// Keys for one sweep together, about.
 const EXPIRED_BYTES: usize = 64 << 10;
 
@@ -24,6 +26,26 @@ pub struct Expired {
 }
 
 impl View {
+    /// Whether any record may have expired after this view's stamp and by `now_ms`. From memory.
+    pub fn may_have_unrecorded_expiry(&self, now_ms: u64) -> bool {
+        now_ms > self.tables.clock_ms && self.tables.next_expiry_ms <= now_ms
+    }
+
+    /// Whether a record of this tenant has expired after this view's stamp and by `now_ms`; also true when more than 256 records of other
+    /// tenants have. Blocks.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub fn has_unrecorded_expiry(&self, tenant: TenantId, now_ms: u64) -> Result<bool, StoreError> {
+        let unrecorded = keys::ttl_until(keys::ttl_end(self.tables.clock_ms), self.moment(now_ms));
+        for (skipped, row) in self.reader.range(Keyspace::Ttl, unrecorded, Direction::Ascending).enumerate() {
+            if skipped == UNRECORDED_ROWS || keys::parse_ttl(&row?.0)?.1 == tenant {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// What the tenant has at this moment, for its quotas.
     ///
     /// From memory, unless expired records are left uncounted: then up to 10,000 of them, of all tenants, are read, and it blocks on

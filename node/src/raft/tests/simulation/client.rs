@@ -13,7 +13,7 @@ use super::{
     world::World,
 };
 use crate::{
-    raft::{Group, ReadPoint},
+    raft::{Group, ReadError, ReadPoint},
     state::{Command, Condition, Delete, Kind, Operation, Put, TenantId, Ttl, View},
 };
 
@@ -88,7 +88,7 @@ async fn ask(group: &Group, seat: &Seat, tenant: TenantId, dice: &mut Rng, name:
             Ok(response) => Answer::Written(response),
             Err(error) => Answer::Refused(error),
         },
-        Asked::Read { key } => match group.read_barrier(deadline).await {
+        Asked::Read { key } => match linearizable_point(group, tenant, deadline).await {
             Ok(point) => Answer::Found(look(&point, tenant, &key)),
             Err(_) => Answer::Unread,
         },
@@ -99,6 +99,15 @@ async fn ask(group: &Group, seat: &Seat, tenant: TenantId, dice: &mut Rng, name:
     };
     world.note(format!("{name} is told: {answer:?}"));
     world.state().history.answer(number, world.tick(), answer);
+}
+
+/// The point at which the data port reads for this tenant.
+async fn linearizable_point(group: &Group, tenant: TenantId, deadline: Instant) -> Result<ReadPoint, ReadError> {
+    let point = group.read_barrier(deadline).await?;
+    if point.view.may_have_unrecorded_expiry(point.now_ms) && point.view.has_unrecorded_expiry(tenant, point.now_ms).unwrap() {
+        return group.record_time(point, deadline).await;
+    }
+    Ok(point)
 }
 
 fn describe(asked: &Asked) -> String {

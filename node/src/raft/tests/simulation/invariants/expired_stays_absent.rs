@@ -1,16 +1,25 @@
-//! The shard's time does not go back for linearizable reads, whichever member leads, so a record that was absent because it had expired does not
-//! return; and no read finds a record past its expiry.
+//! A record that a linearizable read saw as expired never comes back, whatever crashes; and no read finds a record past its expiry.
 //!
-//! A member that crashes forgets the stamps that only reads have heard: it restarts from the last one that is in its log. So time may go
-//! back, as far as to the last write, when a quorum is lost from memory while a clock is behind. Reads with a crash between them are not
-//! compared (docs/proof.md).
+//! Between two crashes the time of linearizable reads does not go back either, whichever member leads. A crash may take it back to the last
+//! stamp in the log, which is why a read has the log record an expiry before it reports one.
 
-use super::super::history::{Answer, Asked, History};
+use super::super::history::{Answer, Asked, History, Seen};
 
-struct Read {
+struct Read<'h> {
+    key: &'h str,
     invoked: u64,
     answered: u64,
     now_ms: u64,
+    seen: &'h Seen,
+}
+
+impl Read<'_> {
+    /// Whether this read found a record that was stored already when an earlier read found none.
+    fn revives(&self, earlier: &Read<'_>) -> bool {
+        let is_later = self.key == earlier.key && earlier.answered < self.invoked;
+        let found = self.seen.record.as_ref();
+        is_later && earlier.seen.record.is_none() && found.is_some_and(|(_, revision, _)| *revision <= earlier.seen.revision)
+    }
 }
 
 pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
@@ -27,8 +36,10 @@ pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
                 seen.now_ms
             ));
         }
-        if matches!(operation.asked, Asked::Read { .. }) {
+        if let Asked::Read { key } = &operation.asked {
             reads.push(Read {
+                key,
+                seen,
                 invoked: operation.invoked,
                 answered: *answered,
                 now_ms: seen.now_ms,
@@ -36,6 +47,12 @@ pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
         }
     }
     for earlier in &reads {
+        if let Some(later) = reads.iter().find(|later| later.revives(earlier)) {
+            return Err(format!(
+                "expired stays absent: {} was absent in millisecond {}, and back in millisecond {}",
+                earlier.key, earlier.answered, later.answered
+            ));
+        }
         let crash = crashes.iter().filter(|crash| **crash >= earlier.invoked).min();
         let until = crash.copied().unwrap_or(u64::MAX);
         let back = reads

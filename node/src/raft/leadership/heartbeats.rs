@@ -1,0 +1,85 @@
+//! The heartbeat timer.
+//!
+//! openraft uses one setting as both the interval and the timeout of a heartbeat, and discards a later response. That setting is therefore
+//! given the timeout, and this task triggers the heartbeats at the configured interval (docs/adr/0045).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver as _, type_config::alias::SerdeInstantOf};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::raft::{core::Core, engine::types::Types};
+
+/// The latest sign of a working group. Any change of the value is a contact.
+#[derive(PartialEq)]
+enum Contact {
+    Leader {
+        term: u64,
+        quorum_acked: Option<SerdeInstantOf<Types>>,
+    },
+    Follower {
+        leader_heard: Option<Instant>,
+    },
+}
+
+/// Sends heartbeats while this member leads, and counts its silence in every role. Ends with openraft.
+pub(crate) async fn run(core: Arc<Core>) {
+    let mut ticks = tokio::time::interval(core.settings.heartbeat_interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let metrics = core.raft.metrics();
+    let mut last = Contact::Follower { leader_heard: None };
+    let mut unresponsive = BTreeSet::new();
+    loop {
+        ticks.tick().await;
+        let (contact, is_quorum) = {
+            let metrics = metrics.borrow_watched();
+            report_followers(&core, &metrics, &mut unresponsive);
+            (
+                contact(&core, &metrics),
+                metrics.membership_config.voter_ids().eq([core.settings.id]),
+            )
+        };
+        if contact == last && !is_quorum {
+            core.silence.tick();
+        } else {
+            core.silence.reset();
+        }
+        last = contact;
+        if matches!(last, Contact::Leader { .. }) && core.silence.allows_heartbeats() && core.raft.trigger().heartbeat().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn contact(core: &Core, metrics: &RaftMetrics<Types>) -> Contact {
+    if metrics.state == ServerState::Leader {
+        Contact::Leader {
+            term: metrics.current_term,
+            quorum_acked: metrics.last_quorum_acked,
+        }
+    } else {
+        Contact::Follower {
+            leader_heard: core.heard_leader(),
+        }
+    }
+}
+
+/// On the leader, reports each follower that has stopped or resumed responding since the last call.
+fn report_followers(core: &Core, metrics: &RaftMetrics<Types>, unresponsive: &mut BTreeSet<u64>) {
+    let Some(acked) = &metrics.heartbeat else { return };
+    unresponsive.retain(|id| acked.contains_key(id));
+    let limit = core.settings.alive_within();
+    for (id, at) in acked.iter().filter(|(id, _)| **id != core.settings.id) {
+        let (Some(at), Some(member)) = (at, metrics.membership_config.get_node(id)) else {
+            continue;
+        };
+        let states = core.transport.peer_states();
+        if at.elapsed() <= limit {
+            if unresponsive.remove(id) {
+                states.up(&member.called_at(*id));
+            }
+        } else if unresponsive.insert(*id) {
+            states.down(&member.called_at(*id), &format!("no response to heartbeats for {limit:?}"));
+        }
+    }
+}

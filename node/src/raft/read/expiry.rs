@@ -1,0 +1,63 @@
+//! Makes an expiry final before a linearizable read reports it.
+//!
+//! A read's time is later than the last stamp in the log, and only the members' memory holds it. A crash can take that time back, and a
+//! write that was stamped earlier can still extend the record's TTL. So a read that meets a record which has expired after the last
+//! stamp first commits an entry, and then reads as of that entry's stamp.
+
+use std::sync::Arc;
+
+use tokio::{sync::Mutex, time::Instant};
+
+use super::{linearizable::own_read, point::ReadPoint};
+use crate::{
+    raft::{
+        core::Core,
+        error::{ProposeError, ReadError},
+        write::{inflow::Cost, propose::Writes},
+    },
+    state::{Bound, Command},
+};
+
+/// A sweep of no rows only advances the replicated time, and members of every release apply it.
+const ADVANCE_TIME: Command = Command::Sweep {
+    limit: Bound { rows: 0, bytes: 0 },
+};
+
+/// Writes the shard's time to the log on behalf of reads.
+pub(crate) struct TimeRecorder {
+    core: Arc<Core>,
+    writes: Arc<Writes>,
+    /// One entry at a time: it serves all reads that were waiting when it was proposed.
+    proposing: Mutex<()>,
+}
+
+impl TimeRecorder {
+    pub(crate) fn new(core: Arc<Core>, writes: Arc<Writes>) -> Self {
+        let proposing = Mutex::new(());
+        TimeRecorder { core, writes, proposing }
+    }
+
+    /// Returns a later point whose time is a committed stamp.
+    pub(crate) async fn record(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, ReadError> {
+        let ReadPoint { view, now_ms, .. } = point;
+        drop(view);
+        let turn = tokio::time::timeout_at(deadline, self.proposing.lock()).await;
+        let _turn = turn.map_err(|_| ReadError::Deadline)?;
+        let mut view = self.core.views.latest();
+        if view.stamp_ms() < now_ms {
+            match self.writes.propose(ADVANCE_TIME, Cost::default(), deadline).await {
+                Ok(_) => {}
+                Err(ProposeError::Draining) => return Err(ReadError::Draining),
+                Err(ProposeError::Failed(reason)) => return Err(ReadError::Failed(reason)),
+                Err(ProposeError::Deadline { .. }) => return Err(ReadError::Deadline),
+                Err(_) => return Err(ReadError::NoLeader),
+            }
+            view = own_read(&self.core, deadline).await?.view;
+        }
+        Ok(ReadPoint {
+            now_ms: view.stamp_ms(),
+            view,
+            age: None,
+        })
+    }
+}

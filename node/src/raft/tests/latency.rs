@@ -1,0 +1,104 @@
+//! Leadership in a group whose members are far apart, or whose leader has lost its quorum.
+
+use std::{net::SocketAddr, time::Duration};
+
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::mpsc,
+    time::Instant,
+};
+
+use super::{
+    commands::put_tenant,
+    fleet::{Fleet, soon},
+};
+
+/// Half of a round trip of 200 ms.
+const ONE_WAY: Duration = Duration::from_millis(100);
+
+/// Starts a proxy that delays the bytes to and from `target`, and returns its address.
+async fn delaying_proxy(target: String) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let Ok(server) = TcpStream::connect(&target).await else { continue };
+            client.set_nodelay(true).unwrap();
+            server.set_nodelay(true).unwrap();
+            let ((from_client, to_client), (from_server, to_server)) = (client.into_split(), server.into_split());
+            tokio::spawn(copy_delayed(from_client, to_server));
+            tokio::spawn(copy_delayed(from_server, to_client));
+        }
+    });
+    address
+}
+
+async fn copy_delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+    let (queue, mut queued) = mpsc::channel::<(Instant, Vec<u8>)>(1_024);
+    let read = async move {
+        let mut bytes = Vec::with_capacity(4_096);
+        while from.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
+            let _ = queue.send((Instant::now() + ONE_WAY, bytes.split_off(0))).await;
+        }
+    };
+    let write = async move {
+        while let Some((due, bytes)) = queued.recv().await {
+            tokio::time::sleep_until(due).await;
+            let _ = to.write_all(&bytes).await;
+        }
+    };
+    tokio::join!(read, write);
+}
+
+/// `KVFLEET_IDLE_SECONDS` sets the length of the idle period.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_round_trip_of_200_ms_causes_no_election_and_allows_reads_writes_and_a_transfer() {
+    let idle = std::env::var("KVFLEET_IDLE_SECONDS").map_or(8, |seconds| seconds.parse().unwrap());
+    let fleet = Fleet::blank(3).await;
+    let mut members = fleet.addresses();
+    for member in &mut members {
+        member.peer = delaying_proxy(member.peer.clone()).await.to_string();
+    }
+    fleet.group(0).initialize(members).await.unwrap();
+    fleet.group(0).propose(put_tenant("t", 1), soon()).await.unwrap();
+    for at in 0..3 {
+        fleet.until_ready(at).await;
+    }
+    let terms = || [0, 1, 2].map(|at| fleet.group(at).status().term);
+    let before = terms();
+    tokio::time::sleep(Duration::from_secs(idle)).await;
+    assert_eq!(terms(), before, "an idle group held elections");
+
+    let leader = fleet.leader().await;
+    fleet.put((leader + 1) % 3, "k", "v").await;
+    assert_eq!(fleet.get((leader + 2) % 3, "k").await.as_deref(), Some("v"));
+    fleet.group(leader).transfer_leadership(soon()).await.unwrap();
+    assert_ne!(fleet.leader().await, leader);
+}
+
+/// Otherwise the one follower that it reaches would never vote for a member that can reach a quorum.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_quorum_lets_the_lease_of_its_followers_expire() {
+    let mut fleet = Fleet::formed(4).await;
+    let leader = fleet.leader().await;
+    fleet.disable_election_timers(&[0, 1, 2, 3]);
+    for lost in [2, 3] {
+        fleet.stop((leader + lost) % 4).await;
+    }
+    let reader = fleet.group(leader).clone();
+    let reads = tokio::spawn(async move {
+        loop {
+            let _ = reader.read_barrier(Instant::now() + Duration::from_millis(50)).await;
+        }
+    });
+    let silent = |group: &crate::raft::Group| {
+        let core = &group.parts.core;
+        core.heard_leader().is_some_and(|at| at.elapsed() > 2 * core.settings.lease())
+    };
+    fleet.until((leader + 1) % 4, "without heartbeats", silent).await;
+    reads.abort();
+}

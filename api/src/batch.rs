@@ -1,34 +1,54 @@
 //! What `POST /batch` and `POST /txn` answer. Their bodies are read piece by piece where they are served: a value never passes through a type.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
 use crate::error::Code;
 
 /// What became of one operation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Done {
     /// The record's key.
     pub key: String,
     /// As the operation alone would have been answered: 201, 204, 404, …
     pub status: u16,
     /// The revision that it took; none when it changed nothing.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub revision: Option<u64>,
     /// Why it was refused.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub code: Option<Code>,
     /// The same for a person.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub detail: Option<String>,
     /// Of a counter: what it has now, as its digits.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub value: Option<String>,
     /// Of a list: how many elements it has now.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub count: Option<u64>,
     /// Of a list: the elements that were taken off, in this order.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub values: Option<Vec<String>>,
+}
+
+impl Serialize for Done {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut members = serializer.serialize_map(None)?;
+        members.serialize_entry("key", &self.key)?;
+        members.serialize_entry("status", &self.status)?;
+        match &self.code {
+            Some(code) => members.serialize_entry("code", code)?,
+            // Null if nothing changed, so that every success has the member.
+            None => members.serialize_entry("revision", &self.revision)?,
+        }
+        if let Some(detail) = &self.detail {
+            members.serialize_entry("detail", detail)?;
+        }
+        if let Some(value) = &self.value {
+            members.serialize_entry("value", value)?;
+        }
+        if let Some(count) = &self.count {
+            members.serialize_entry("count", count)?;
+        }
+        if let Some(values) = &self.values {
+            members.serialize_entry("values", values)?;
+        }
+        members.end()
+    }
 }
 
 /// The answer of a batch: 200 when all was done, 207 when some was.

@@ -25,6 +25,9 @@ pub fn document(version: &str) -> Value {
             let mut head = operation(call);
             head["operationId"] = format!("head{}", capitalised(call.id)).into();
             head["summary"] = "The same without the body.".into();
+            for response in head["responses"].as_object_mut().into_iter().flat_map(Map::values_mut) {
+                *response = json!({"description": response["description"]});
+            }
             methods.insert("head".to_owned(), head);
         }
     }
@@ -157,11 +160,10 @@ fn body(body: Body) -> Option<Value> {
         Body::Json(schema) => json!({"application/json": {"schema": reference(schema), "example": example(schema)}}),
         Body::Lines => lines(),
         Body::Patch => json!({
-            "application/merge-patch+json": {"schema": {"description": "RFC 7396"}, "example": {"state": "paid", "note": null}},
-            "application/json-patch+json": {
-                "schema": {"type": "array", "items": {"type": "object"}, "description": "RFC 6902"},
-                "example": [{"op": "replace", "path": "/state", "value": "paid"}],
-            },
+            "application/merge-patch+json": {"schema": reference("MergePatch"), "example": {"state": "paid", "note": null}},
+            // No schema: see `values`.
+            "application/json-patch+json": {"example": [{"op": "replace", "path": "/state", "value": "paid"}]},
+            "application/octet-stream": {"schema": binary("The new value. KV-Kind names the record's kind unless that is bytes."), "example": "hello"},
             "text/plain": {"schema": {"type": "string", "description": "The new value, of any media type."}, "example": "hello"},
         }),
     };
@@ -173,6 +175,8 @@ fn answer(one: &Answer) -> Value {
         Carries::Nothing => return json!({"description": one.about}),
         Carries::Value => json!({
             "*/*": {"schema": {"description": "The value, with the media type that it was written with."}, "example": "hello"},
+            // Generators take the first media type that they know, and must not parse a value as an envelope.
+            "application/octet-stream": {"schema": binary("The value, whatever its media type."), "example": "hello"},
             "application/vnd.kv.item+json": {"schema": reference("Item"), "example": example("Item")},
         }),
         Carries::Json(schema) => json!({"application/json": {"schema": reference(schema), "example": example(schema)}}),
@@ -185,7 +189,14 @@ fn answer(one: &Answer) -> Value {
 
 fn lines() -> Value {
     let line = format!("{}\n", example("Item"));
-    json!({"application/x-ndjson": {"schema": {"type": "string", "description": "An Item on each line."}, "example": line}})
+    json!({
+        "application/x-ndjson": {"schema": {"type": "string", "description": "An Item on each line."}, "example": line},
+        "application/octet-stream": {"schema": binary("The same lines, for generators that do not know NDJSON."), "example": line},
+    })
+}
+
+fn binary(description: &str) -> Value {
+    json!({"type": "string", "format": "binary", "description": description})
 }
 
 fn examples(codes: &[&str]) -> Value {
@@ -223,12 +234,15 @@ fn problem(code: Code) -> Problem {
 
 /// A value as a body. A browser offers the media types, and the first one goes with a request unless another is chosen; so no `*/*`, which
 /// would be kept with the record.
+///
+/// JSON has no schema, which allows any document. openapi-python-client chooses among several bodies with `isinstance`, and the whole call
+/// raises if one of the schemas is untyped or an array.
 fn values() -> Value {
     let any = "Any other media type will do; it comes back as it was sent.";
     json!({
-        "application/json": {"schema": {"description": any}, "example": {"total": "9.90", "state": "new"}},
+        "application/json": {"example": {"total": "9.90", "state": "new"}},
         "text/plain": {"schema": {"type": "string", "description": any}, "example": "hello"},
-        "application/octet-stream": {"schema": {"type": "string", "format": "binary", "description": any}, "example": "hello"},
+        "application/octet-stream": {"schema": binary(any), "example": "hello"},
     })
 }
 
@@ -250,7 +264,7 @@ fn example(schema: &str) -> Value {
         "Add" => json!({"add": 1, "max": 100}),
         "ListChange" => json!({"op": "push", "values": ["job 18"]}),
         "ChangedList" => json!({
-            "key": "jobs", "kind": "list", "count": 3, "revision": 44, "create_revision": 41,
+            "key": "jobs", "kind": "list", "count": 3, "values": [], "revision": 44, "create_revision": 41,
             "created_at": "2026-11-21T12:00:00Z", "updated_at": "2026-11-21T12:00:01Z", "ttl_seconds": null, "expires_at": null, "meta": {},
         }),
         "Done" => json!({"key": "visits", "status": 204, "revision": 43, "value": "8"}),
@@ -286,9 +300,10 @@ fn schemas() -> Value {
     let list = |schema: &str| json!({"type": "array", "items": reference(schema)});
     let condition = json!({"revision": number(), "exists": {"type": "boolean"}});
     let strings = || json!({"type": "array", "items": text(), "description": "What is added, one after the other."});
-    let taken =
-        || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "default": 1, "description": "How many are taken off at most."});
-    let end = || json!({"type": "string", "enum": ["tail", "head"], "default": "tail"});
+    // No schema has a `default`: generated clients send it with every request, also where the member does not belong.
+    let taken = || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Of pop: how many at most; 1 unless given."});
+    let end = || json!({"type": "string", "enum": ["tail", "head"], "description": "Of push and pop; tail unless given."});
+    let changed = || json!({"type": ["integer", "null"], "format": "int64", "minimum": 0, "description": "Null if nothing was changed."});
     let digits = || json!({"type": ["integer", "string"], "description": "A whole number of 64 bits, in quotes or not."});
     let gauge = object(&["used", "provisioned"], json!({"used": number(), "provisioned": number()}));
     json!({
@@ -355,11 +370,11 @@ fn schemas() -> Value {
             "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]},
         })),
         "ChangedList": object(
-            &["key", "kind", "count", "revision", "create_revision", "created_at", "updated_at", "ttl_seconds", "expires_at", "meta"],
+            &["key", "kind", "count", "values", "revision", "create_revision", "created_at", "updated_at", "ttl_seconds", "expires_at", "meta"],
             json!({
                 "key": text(), "kind": {"type": "string", "enum": ["list"]},
                 "count": {"type": "integer", "minimum": 0, "description": "How many elements it has."},
-                "values": {"type": "array", "items": text(), "description": "Of pop: what was taken off, in this order."},
+                "values": {"type": "array", "items": text(), "description": "The elements that were taken off, in this order; empty after a push."},
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},
                 "timestamp": {"type": "string", "format": "date-time"},
@@ -369,16 +384,17 @@ fn schemas() -> Value {
         ),
         "Add": strict(&["add"], json!({"add": digits(), "min": digits(), "max": digits(), "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]}})),
         "Done": object(&["key", "status"], json!({
-            "key": text(), "status": {"type": "integer"}, "revision": number(), "code": text(), "detail": text(), "value": text(),
+            "key": text(), "status": {"type": "integer"}, "revision": changed(), "code": text(), "detail": text(), "value": text(),
             "count": number(), "values": {"type": "array", "items": text()},
         })),
-        "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "default": true}, "ops": list("Operation")})),
+        "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "description": "True unless given."}, "ops": list("Operation")})),
         "BatchAnswer": object(&["revision", "results", "updated"], json!({
             "revision": maybe("integer"), "results": list("Done"), "updated": {"type": "array", "items": text()},
         })),
         "Document": {"type": "object"},
+        "MergePatch": {"type": "object", "additionalProperties": true, "description": "RFC 7396"},
         "RangeDeleted": object(&[], json!({
-            "deleted": number(), "revision": number(),
+            "deleted": number(), "revision": changed(),
             "would_delete": {"type": "integer", "format": "int64", "minimum": 0, "description": "With dry_run, in place of deleted."},
             "progress": {"type": "string", "format": "uri-reference", "description": "With 202, in place of deleted: GET it to see what is left."},
         })),

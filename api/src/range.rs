@@ -1,22 +1,36 @@
 //! What `DELETE /keys?prefix=` and its progress answer.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
 /// What has become of a range delete.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct RangeDeleted {
     /// How many records were deleted; none while some are left to remove, and after a dry run.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub deleted: Option<u64>,
     /// After a dry run: how many records would be deleted.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub would_delete: Option<u64>,
     /// The revision that it took; none when there was nothing to delete.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub revision: Option<u64>,
     /// Where to see what is left to remove. All records are absent already.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub progress: Option<String>,
+}
+
+impl Serialize for RangeDeleted {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut members = serializer.serialize_map(None)?;
+        if let Some(deleted) = &self.deleted {
+            members.serialize_entry("deleted", deleted)?;
+        }
+        match &self.would_delete {
+            Some(count) => members.serialize_entry("would_delete", count)?,
+            // Null if there was nothing to delete, so that every deletion has the member.
+            None => members.serialize_entry("revision", &self.revision)?,
+        }
+        if let Some(progress) = &self.progress {
+            members.serialize_entry("progress", progress)?;
+        }
+        members.end()
+    }
 }
 
 /// What a range delete has left to remove.

@@ -29,14 +29,12 @@ pub(in crate::http) fn of_list(key: &str, listed: Listed, now_ms: u64) -> Vec<u8
     let mut json = Vec::new();
     let value = Bytes::new();
     write(&mut json, key, &Record { header, value }, now_ms, Part::List { count });
-    if !taken.is_empty() {
-        json.pop();
-        member(&mut json, "values");
-        json.reserve(taken.len() + 3);
-        raw(&mut json, b"[");
-        raw(&mut json, &taken);
-        raw(&mut json, b"]}");
-    }
+    json.pop();
+    member(&mut json, "values");
+    json.reserve(taken.len() + 3);
+    raw(&mut json, b"[");
+    raw(&mut json, &taken);
+    raw(&mut json, b"]}");
     json
 }
 

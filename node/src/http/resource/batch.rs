@@ -239,7 +239,7 @@ pub(super) fn told(key: String, creates: bool, answer: Answer) -> Told {
             let taken = [b"[", listed.taken.as_ref(), b"]"].concat();
             Told {
                 count: Some(listed.count),
-                values: serde_json::from_slice(&taken).ok().filter(|values: &Vec<_>| !values.is_empty()),
+                values: serde_json::from_slice(&taken).ok(),
                 ..told(written(listed.created && listed.changed), revision)
             }
         }

@@ -36,7 +36,7 @@ async fn a_list_is_changed_at_its_ends() {
     assert_eq!(stale.refused(), (412, Code::PreconditionFailed));
     client.post("lists/jobs", json!({"op": "pop"})).await;
     let nothing = client.post("lists/jobs", json!({"op": "pop"})).await;
-    assert_eq!((nothing.status.as_u16(), nothing.json().get("values")), (200, None));
+    assert_eq!((nothing.status.as_u16(), nothing.json().get("values")), (200, Some(&json!([]))));
 
     client.put("text", "x").await;
     assert_eq!(

@@ -168,6 +168,11 @@ const KIND: Parameter = Parameter {
     form: Form::OneOf(&["string", "json", "bytes", "counter", "list"]),
 };
 
+const METADATA: Parameter = text(
+    "KV-Metadata",
+    "Metadata as a JSON object of strings. It passes proxies that drop KV-Meta-* headers with _ or . in their names.",
+);
+
 const PREFER: Parameter = Parameter {
     name: "Prefer",
     about: "Whether a write answers with the record. PATCH does unless it is told not to, PUT and POST do not.",
@@ -270,7 +275,7 @@ pub const CALLS: &[Call] = &[
         id: "putKey",
         summary: "Write a record, whatever is there.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[KIND, IF_MATCH, IF_NONE_MATCH, IF_REVISION, PREFER],
+        headers: &[KIND, METADATA, IF_MATCH, IF_NONE_MATCH, IF_REVISION, PREFER],
         body: Body::Value,
         answers: &[
             Answer {
@@ -311,7 +316,7 @@ pub const CALLS: &[Call] = &[
         id: "patchKey",
         summary: "Change a record that is there: its value, its metadata, its end. A JSON value takes merge patches and JSON patches.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
-        headers: &[KIND, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
+        headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
         body: Body::Patch,
         answers: &[
             Answer {

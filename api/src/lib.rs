@@ -39,6 +39,8 @@ pub mod header {
     pub const STALENESS_MS: &str = "kv-staleness-ms";
     /// Prefix of metadata headers.
     pub const META_PREFIX: &str = "kv-meta-";
+    /// Metadata of a write as one JSON object, for names that a proxy drops as headers.
+    pub const METADATA: &str = "kv-metadata";
 }
 
 /// The ports of a member, as the chart, the Services and the network policy know them.

@@ -13,6 +13,9 @@ use crate::problem::Failure;
 /// Everything but RFC 3986's unreserved characters and `/`.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
+/// A longer key goes into `Location` as base64url, at most 2,731 bytes: nginx answers 502 if the response headers exceed 4 KiB.
+const MAX_PERCENT_ENCODED: usize = 3 << 10;
+
 /// The key that a request for one record names: in its path, or as `key=`; as base64url with `key_encoding=base64url`.
 pub(in crate::http) fn of(in_path: Option<&str>, query: &mut Query) -> Result<String, Failure> {
     let named = query.take("key")?;
@@ -77,11 +80,15 @@ pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
 /// Where the record is, for `Location`.
 pub(in crate::http) fn location(tenant: &str, key: &str) -> String {
     // A client's URL library would resolve dot segments; in a query they stay.
-    if key.split('/').any(|segment| matches!(segment, "." | "..")) {
-        format!("{TENANTS}{tenant}/keys?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC))
+    let place = if key.split('/').any(|segment| matches!(segment, "." | "..")) {
+        format!("?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC))
     } else {
-        format!("{TENANTS}{tenant}/keys/{}", utf8_percent_encode(key, IN_PATH))
+        format!("/{}", utf8_percent_encode(key, IN_PATH))
+    };
+    if place.len() > MAX_PERCENT_ENCODED {
+        return format!("{TENANTS}{tenant}/keys/{}?key_encoding=base64url", URL_SAFE_NO_PAD.encode(key));
     }
+    format!("{TENANTS}{tenant}/keys{place}")
 }
 
 fn invalid(detail: &str) -> Failure {

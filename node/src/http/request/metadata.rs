@@ -1,10 +1,14 @@
-//! Metadata of a record. In: `KV-Meta-*` headers, or the member `meta` of an envelope. Out: names without the prefix, sorted, and back to
-//! headers.
+//! Metadata of a record. In: `KV-Meta-*` and `KV-Metadata` headers, or the member `meta` of an envelope. Out: names without the prefix,
+//! sorted, and back to headers.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use kvfleet_api::header as kv;
+use serde::{
+    Deserializer,
+    de::{Error as _, MapAccess, Visitor},
+};
 
 use super::refuse;
 use crate::{json::invalid, problem::Failure};
@@ -22,12 +26,62 @@ pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Vec<(String, Stri
         let value = std::str::from_utf8(value.as_bytes()).map_err(|_| refuse::parameter(name.as_str(), "the value must be UTF-8"))?;
         metadata.push((short.to_owned(), value.to_owned()));
     }
+    add_object(headers, &mut metadata)?;
     metadata.sort();
     let repeated = |name: &&HeaderName| name.as_str().starts_with(kv::META_PREFIX) && headers.get_all(*name).iter().nth(1).is_some();
     match headers.keys().find(repeated) {
         Some(name) => Err(refuse::parameter(name.as_str(), "the header may be sent once")),
         None => Ok(metadata),
     }
+}
+
+/// Adds the entries of `KV-Metadata`, a JSON object. It passes proxies that drop header names with `_` or `.`.
+fn add_object(headers: &HeaderMap, metadata: &mut Vec<(String, String)>) -> Result<(), Failure> {
+    let refuse = |detail: String| refuse::parameter("KV-Metadata", detail);
+    for value in headers.get_all(kv::METADATA) {
+        let mut json = serde_json::Deserializer::from_slice(value.as_bytes());
+        let object = match (texts(&mut json), json.end()) {
+            (Ok(Some(object)), Ok(())) => object,
+            _ => {
+                return Err(refuse(
+                    r#"write a JSON object of strings, each name once: {"owner_id":"7"}"#.to_owned(),
+                ));
+            }
+        };
+        if let Some((name, _)) = metadata.iter().find(|(name, _)| object.contains_key(name)) {
+            return Err(refuse(format!("another header sets `{name}` too; send it once")));
+        }
+        metadata.extend(of_body(Some(object), "").map_err(|Failure(problem)| refuse(problem.detail))?);
+    }
+    Ok(())
+}
+
+/// Texts by name, each name once.
+pub(super) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
+    struct Texts;
+
+    impl<'de> Visitor<'de> for Texts {
+        type Value = Option<BTreeMap<String, String>>;
+
+        fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+            formatter.write_str("an object of texts")
+        }
+
+        fn visit_unit<E>(self) -> Result<Self::Value, E> {
+            Ok(None)
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
+            let mut texts = BTreeMap::new();
+            while let Some((name, text)) = members.next_entry::<String, String>()? {
+                if texts.insert(name, text).is_some() {
+                    return Err(A::Error::custom("a name is there twice"));
+                }
+            }
+            Ok(Some(texts))
+        }
+    }
+    deserializer.deserialize_any(Texts)
 }
 
 /// The metadata of an envelope that stands at `at`. Only what can go out as a header comes in.

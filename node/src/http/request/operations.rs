@@ -10,11 +10,15 @@ use bytes::Bytes;
 use kvfleet_api::{Code, record::Kind, tenant::bounds};
 use serde::{
     Deserialize, Deserializer,
-    de::{Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor},
+    de::{IgnoredAny, SeqAccess, Visitor},
 };
 use serde_json::value::RawValue;
 
-use super::{expiry, kind, metadata, timestamp};
+use super::{
+    expiry, kind,
+    metadata::{self, texts},
+    timestamp,
+};
 use crate::{
     app::batch_too_large,
     json::{Object, invalid},
@@ -156,34 +160,6 @@ pub(in crate::http) struct SentCheck {
 /// What is there, be it `null`.
 pub(super) fn there<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
     <&RawValue>::deserialize(deserializer).map(Some)
-}
-
-/// Texts by name, each name once.
-fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
-    struct Texts;
-
-    impl<'de> Visitor<'de> for Texts {
-        type Value = Option<BTreeMap<String, String>>;
-
-        fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-            formatter.write_str("an object of texts")
-        }
-
-        fn visit_unit<E>(self) -> Result<Self::Value, E> {
-            Ok(None)
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-            let mut texts = BTreeMap::new();
-            while let Some((name, text)) = members.next_entry::<String, String>()? {
-                if texts.insert(name, text).is_some() {
-                    return Err(A::Error::custom("a name is there twice"));
-                }
-            }
-            Ok(Some(texts))
-        }
-    }
-    deserializer.deserialize_any(Texts)
 }
 
 impl If {

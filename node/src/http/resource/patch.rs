@@ -34,7 +34,7 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
     query.finish()?;
     headers::check(
         call.headers(),
-        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::IDEMPOTENCY_KEY],
+        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA, kv::IDEMPOTENCY_KEY],
         &[header::IF_MATCH],
     )?;
     let condition = condition::of_write(call.headers())?;

@@ -33,7 +33,7 @@ pub(in crate::http) async fn put(call: &mut Call, tenant: String, in_path: Optio
     query.finish()?;
     headers::check(
         call.headers(),
-        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX],
+        &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA],
         &[header::IF_MATCH, header::IF_NONE_MATCH],
     )?;
     let condition = condition::of_write(call.headers())?;

@@ -83,9 +83,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
         ..ExportOptions::default()
     });
     let mut import = client.import_records(OnConflict::Skip);
-    while let Some(record) = export.next().await? {
-        import.add(record).await?;
-    }
+    import.copy(&mut export).await?;
     println!("import: left out {}", import.finish().await?.skipped);
 
     // A page at a time, until there is no cursor.

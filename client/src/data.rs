@@ -11,6 +11,7 @@ mod changes;
 mod client;
 mod counters;
 mod error;
+mod headers;
 mod lists;
 mod many;
 mod operation;
@@ -20,6 +21,7 @@ mod records;
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests;
+mod token;
 mod transfer;
 
 pub use changes::{Change, Changes, ChangesOptions};
@@ -38,4 +40,4 @@ pub use operation::{Check, End, Operation, Value};
 pub use pages::{Page, Record, ScanOptions, Several};
 pub use ranges::RangeDeletion;
 pub use records::{DeleteOptions, GetOptions, Item, Patch, Patched, PutOptions, Written};
-pub use transfer::{Export, ExportOptions, Import, Imported, NewRecord, OnConflict};
+pub use transfer::{Export, ExportOptions, ExportedRecord, Import, Imported, NewRecord, OnConflict};

@@ -197,7 +197,7 @@ impl Changes {
         }
         query.extend(self.prefix.clone().map(|prefix| ("prefix", prefix)));
         let request = self.client.tenants(Method::GET, "changes").query(&query).timeout(WAIT);
-        Ok(accepted(request.send().await?).await?.json().await?)
+        Ok(accepted(self.client.execute(request).await?).await?.json().await?)
     }
 }
 

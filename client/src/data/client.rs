@@ -1,15 +1,21 @@
 //! The way to a tenant: its address, its token, and how often a request is sent.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{
+    borrow::Cow,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::{Code, Problem, error::Outcome, header, path};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::{Method, RequestBuilder, Response, Url};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::time::Instant;
 
-use super::error::Error;
+use super::{error::Error, token::Token};
 use crate::tls;
 
 /// Everything but RFC 3986's unreserved characters and `/`, which the server takes as part of the key.
@@ -28,7 +34,7 @@ const ON_THE_WAY: Duration = Duration::from_secs(1);
 pub struct Client {
     http: reqwest::Client,
     endpoint: Arc<str>,
-    token: Arc<str>,
+    token: Arc<Token>,
     /// How long a call may be repeated; none = it is sent once.
     within: Option<Duration>,
     /// By what the server knows its next change.
@@ -76,10 +82,33 @@ impl Client {
         Ok(Client {
             http,
             endpoint: endpoint.into(),
-            token: token.trim().into(),
+            token: Arc::new(Token::new(token, None)),
             within: None,
             key: None,
         })
+    }
+
+    /// Creates a client from the credentials Secret that is mounted at `directory`. It follows rotations of the token, see
+    /// [`Client::with_token_file`].
+    ///
+    /// # Errors
+    /// When the file `endpoint` or `token` cannot be read, or [`Client::new`] fails.
+    pub fn from_secret(directory: impl AsRef<Path>) -> io::Result<Self> {
+        // Not canonicalized, because the kubelet replaces a symbolic link in the path.
+        let directory = std::path::absolute(directory)?;
+        let read = |name: &str| {
+            let file = directory.join(name);
+            fs::read_to_string(&file).map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display())))
+        };
+        let client = Self::new(read("endpoint")?.trim(), &read("token")?).map_err(io::Error::other)?;
+        Ok(client.with_token_file(directory.join("token")))
+    }
+
+    /// Makes the client read its token from `file` after a 401. If the token has changed, the request is repeated once with it.
+    #[must_use]
+    pub fn with_token_file(mut self, file: impl Into<PathBuf>) -> Self {
+        self.token = Arc::new(Token::new(&self.token.current(), Some(file.into())));
+        self
     }
 
     /// The same client, which repeats a call for so long where that is safe. A call then takes at most a second more than this, whatever
@@ -115,8 +144,8 @@ impl Client {
 
     /// A request about one key below `resource`.
     pub(super) fn keyed(&self, method: Method, resource: &str, key: &str) -> RequestBuilder {
-        // A URL library resolves dot segments before it sends them; in the query they stay what they are.
-        let mangled = key.split('/').any(|segment| matches!(segment, "." | ".."));
+        // A URL library resolves dot segments before it sends them; in the query they stay what they are. A proxy may also merge slashes.
+        let mangled = key.split('/').any(|segment| matches!(segment, "." | "..")) || key.starts_with('/') || key.contains("//");
         if mangled {
             self.tenants(method, resource).query(&[("key", key)])
         } else {
@@ -126,9 +155,7 @@ impl Client {
 
     /// A request about the tenant.
     pub(super) fn tenants(&self, method: Method, resource: &str) -> RequestBuilder {
-        self.http
-            .request(method, format!("{}/{resource}", self.endpoint))
-            .bearer_auth(&self.token)
+        self.http.request(method, format!("{}/{resource}", self.endpoint))
     }
 
     /// A request about what belongs to no tenant.
@@ -137,7 +164,21 @@ impl Client {
             .endpoint
             .split_once(path::TENANTS)
             .map_or(&*self.endpoint, |(server, _)| server);
-        self.http.request(method, format!("{server}{path}")).bearer_auth(&self.token)
+        self.http.request(method, format!("{server}{path}"))
+    }
+
+    /// Sends a request with the token, and once more after a 401 if the token file has changed.
+    pub(super) async fn execute(&self, request: RequestBuilder) -> reqwest::Result<Response> {
+        let token = self.token.current();
+        let copy = self.token.has_file().then(|| request.try_clone()).flatten();
+        let response = request.bearer_auth(&token).send().await?;
+        if response.status() == StatusCode::UNAUTHORIZED
+            && let Some(copy) = copy
+            && let Some(rotated) = self.token.reload(&token).await
+        {
+            return copy.bearer_auth(rotated).send().await;
+        }
+        Ok(response)
     }
 
     /// Sends a request, and repeats it as long and as far as this client may.
@@ -152,7 +193,7 @@ impl Client {
             request = request.header(header::IDEMPOTENCY_KEY, format!("\"{escaped}\""));
         }
         let Some(within) = self.within else {
-            return accepted(request.send().await?).await;
+            return accepted(self.execute(request).await?).await;
         };
         let end = Instant::now() + within;
         let mut pause = FIRST_PAUSE;
@@ -163,14 +204,14 @@ impl Client {
             let left = end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
             // Every body of this client is in memory, so there is always a copy.
             let Some(mut attempt) = request.try_clone() else {
-                return accepted(request.send().await?).await;
+                return accepted(self.execute(request).await?).await;
             };
             if tells_time && left < USUAL {
                 // So a write that cannot be done in time is answered with its outcome, and not cut off.
                 attempt = attempt.header(header::TIMEOUT, format!("{}ms", left.as_millis()));
             }
             let mut wait = Duration::ZERO;
-            let error = match attempt.timeout(left + ON_THE_WAY).send().await {
+            let error = match self.execute(attempt.timeout(left + ON_THE_WAY)).await {
                 Ok(response) => {
                     let seconds = stated(&response, "retry-after").and_then(|text| text.parse().ok());
                     wait = Duration::from_secs(seconds.unwrap_or(0));
@@ -235,6 +276,10 @@ pub(super) async fn accepted(response: Response) -> Result<Response, Error> {
     let body = response.bytes().await?;
     Err(match serde_json::from_slice::<Problem>(&body) {
         Ok(problem) => Error::Refused(Box::new(problem)),
+        Err(_) if status == 413 => Error::Unexpected {
+            status,
+            body: "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once".to_owned(),
+        },
         Err(_) => Error::Unexpected {
             status,
             body: String::from_utf8_lossy(&body).chars().take(200).collect(),
@@ -277,7 +322,7 @@ mod tests {
         format!("http://{address}/api/v1/tenants/acme")
     }
 
-    const FOUND: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 3\r\n\r\none";
+    const FOUND: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\netag: \"7\"\r\ncontent-length: 3\r\n\r\none";
 
     #[tokio::test]
     async fn the_server_says_when_a_read_is_repeated() {

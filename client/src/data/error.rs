@@ -53,7 +53,7 @@ impl Error {
             Error::Endpoint(_) | Error::Tls(_) => Outcome::NotApplied,
             Error::Refused(problem) if problem.status < 500 => Outcome::NotApplied,
             Error::Refused(problem) => problem.outcome.unwrap_or(Outcome::Unknown),
-            Error::Unexpected { status, .. } if *status < 500 => Outcome::NotApplied,
+            Error::Unexpected { status: 300..500, .. } => Outcome::NotApplied,
             Error::Unexpected { .. } => Outcome::Unknown,
             Error::Transport(error) if never_sent(error) => Outcome::NotApplied,
             Error::Transport(_) | Error::BrokenOff => Outcome::Unknown,

@@ -105,7 +105,7 @@ pub struct Record {
 
 /// As it travels.
 #[derive(Deserialize)]
-struct Envelope {
+pub(super) struct Envelope {
     key: String,
     kind: String,
     #[serde(default, deserialize_with = "there")]
@@ -120,6 +120,7 @@ struct Envelope {
     #[serde(default)]
     meta: BTreeMap<String, String>,
     count: Option<u64>,
+    pub(super) timestamp: Option<String>,
 }
 
 fn beginnings<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {

@@ -12,6 +12,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use super::{
     client::{Client, Effect, stated},
     error::Error,
+    headers::{record_revision, required, stated_revision},
     operation::{Operation, Value},
     pages::Record,
 };
@@ -21,7 +22,7 @@ use super::{
 pub struct PutOptions {
     /// How long the record lives; none = the tenant's default, and when a record is changed: as before. Zero = no expiry.
     pub ttl: Option<Duration>,
-    /// The media type; none = `application/octet-stream`, and when a record is created: by its value.
+    /// The media type; none = `application/octet-stream`. When a record is created: by its value; when it is changed: as before.
     pub content_type: Option<String>,
     /// Metadata, by names in lower case. When a record is changed, only these names change, and an empty text removes one.
     pub meta: BTreeMap<String, String>,
@@ -43,19 +44,12 @@ pub struct DeleteOptions {
 }
 
 impl PutOptions {
-    /// All but the media type.
+    /// All but the media type and the metadata.
     fn on(&self, mut request: RequestBuilder) -> RequestBuilder {
         if let Some(ttl) = self.ttl {
             request = request.query(&[("ttl", milliseconds(ttl))]);
         }
-        for (name, text) in &self.meta {
-            request = request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes());
-        }
         acknowledged(dated(conditional(request, self.if_revision), self.timestamp), self.ack)
-    }
-
-    fn media_type(&self) -> &str {
-        self.content_type.as_deref().unwrap_or("application/octet-stream")
     }
 }
 
@@ -108,7 +102,7 @@ pub struct Item {
 pub enum Patch {
     /// It stays: only the metadata and the time to live change.
     Keep,
-    /// This takes its place. It must be of the record's kind, which the media type of the options says.
+    /// This takes its place. It must be valid for the record's kind, and so must the media type of the options, if they have one.
     Value(Bytes),
     /// Of a JSON value: a merge patch (RFC 7396).
     Merge(serde_json::Value),
@@ -132,8 +126,9 @@ impl Client {
     /// [`Error::Refused`] with the server's problem: a limit, the quota, a condition.
     pub async fn put(&self, key: &str, value: impl Into<Bytes>, options: &PutOptions) -> Result<Written, Error> {
         let request = options.on(self.keyed(Method::PUT, "keys", key).body(value.into()));
-        let request = request.header("content-type", options.media_type());
-        self.written(Effect::Write, request).await
+        let media_type = options.content_type.as_deref().unwrap_or("application/octet-stream");
+        let request = request.header("content-type", media_type);
+        written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
     }
 
     /// Writes a record where there is none.
@@ -143,15 +138,7 @@ impl Client {
     pub async fn create(&self, key: &str, value: impl Into<Value>, options: &PutOptions) -> Result<Written, Error> {
         let envelope = Operation::create(key, value).with(options);
         let request = acknowledged(self.tenants(Method::POST, "keys").json(&envelope), options.ack);
-        self.written(Effect::Once, request).await
-    }
-
-    async fn written(&self, effect: Effect, request: RequestBuilder) -> Result<Written, Error> {
-        let response = self.send(effect, request).await?;
-        Ok(Written {
-            revision: revision(&response),
-            created: response.status() == StatusCode::CREATED,
-        })
+        written(&self.send(Effect::Once, request).await?)
     }
 
     /// Replaces the value of a record that is there; what `options` does not name stays.
@@ -167,20 +154,29 @@ impl Client {
     /// # Errors
     /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::UnsupportedPatch`]; otherwise as [`Client::put`].
     pub async fn patch(&self, key: &str, patch: &Patch, options: &PutOptions) -> Result<Patched, Error> {
-        let request = options.on(self.keyed(Method::PATCH, "keys", key));
-        let request = match patch {
-            Patch::Keep => request,
-            Patch::Value(value) => request.header("content-type", options.media_type()).body(value.clone()),
-            Patch::Merge(patch) => request
-                .header("content-type", "application/merge-patch+json")
-                .body(patch.to_string()),
-            Patch::Steps(steps) => request
-                .header("content-type", "application/json-patch+json")
-                .body(steps.to_string()),
+        let send = |header: Option<(&'static str, &str)>, body: Bytes| {
+            let mut request = options.on(self.keyed(Method::PATCH, "keys", key)).body(body);
+            if let Some((name, text)) = header {
+                request = request.header(name, text);
+            }
+            self.send_with_metadata(Effect::Once, request, &options.meta)
         };
-        let response = self.send(Effect::Once, request).await?;
+        let typed = |media_type| Some(("content-type", media_type));
+        let response = match (patch, options.content_type.as_deref()) {
+            (Patch::Keep, _) => send(None, Bytes::new()).await?,
+            // An empty body with neither a media type nor a kind would leave the value as it is.
+            (Patch::Value(value), None) if value.is_empty() => match send(Some((header::KIND, "bytes")), Bytes::new()).await {
+                Err(Error::Refused(problem)) if matches!(problem.code, Code::KindMismatch | Code::IdempotencyMismatch) => {
+                    send(Some((header::KIND, "string")), Bytes::new()).await?
+                }
+                result => result?,
+            },
+            (Patch::Value(value), media_type) => send(media_type.and_then(typed), value.clone()).await?,
+            (Patch::Merge(patch), _) => send(typed("application/merge-patch+json"), patch.to_string().into()).await?,
+            (Patch::Steps(steps), _) => send(typed("application/json-patch+json"), steps.to_string().into()).await?,
+        };
         // The record may have changed again: then its entity tag is of a later revision.
-        let revision = numbered(&response, header::REVISION).unwrap_or(0);
+        let revision = stated_revision(&response)?;
         let record = match response.status() {
             StatusCode::NO_CONTENT => None,
             _ => Some(response.json().await?),
@@ -208,7 +204,7 @@ impl Client {
         };
         Ok(Some(Item {
             content_type: stated(&response, "content-type").map(str::to_owned),
-            revision: revision(&response),
+            revision: record_revision(&response)?,
             staleness: numbered(&response, header::STALENESS_MS).map(Duration::from_millis),
             value: response.bytes().await?,
         }))
@@ -230,13 +226,14 @@ impl Client {
         let request = dated(self.keyed(Method::DELETE, "keys", key), options.timestamp);
         let request = acknowledged(request, options.ack);
         let response = self.send(Effect::Write, request).await?;
-        Ok(stated(&response, header::EXISTED) == Some("true"))
+        required(&response, header::EXISTED, |text| text.parse().ok())
     }
 }
 
 /// A duration as the server reads it.
 pub(super) fn milliseconds(duration: Duration) -> String {
-    format!("{}ms", duration.as_millis())
+    // Only zero may become 0, which means no expiry.
+    format!("{}ms", duration.as_millis().max(u128::from(!duration.is_zero())))
 }
 
 /// `ack=`, unless it is the server's default.
@@ -266,8 +263,9 @@ fn numbered(response: &Response, name: &str) -> Option<u64> {
     stated(response, name)?.trim_matches('"').parse().ok()
 }
 
-/// The record's revision. A local read also has `KV-Revision`, which is that of the state.
-fn revision(response: &Response) -> u64 {
-    let tag = numbered(response, "etag");
-    tag.or_else(|| numbered(response, header::REVISION)).unwrap_or(0)
+fn written(response: &Response) -> Result<Written, Error> {
+    Ok(Written {
+        revision: stated_revision(response).or_else(|_| record_revision(response))?,
+        created: response.status() == StatusCode::CREATED,
+    })
 }

@@ -1,5 +1,10 @@
 //! What the client does with a refusal that says when to come back.
 
+mod records;
+mod scripted;
+mod token;
+mod transfer;
+
 use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpListener},

@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
-use kvfleet_api::{Problem, header};
+use kvfleet_api::Problem;
 use reqwest::{Method, Response, header::CONTENT_TYPE};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    client::{Client, Effect, FIRST_PAUSE, LONGEST_PAUSE, accepted, stated},
+    client::{Client, Effect, FIRST_PAUSE, LONGEST_PAUSE, accepted},
     error::Error,
+    headers::stated_revision,
     operation::Operation,
-    pages::Record,
+    pages::{Envelope, Record},
     records::GetOptions,
 };
 
@@ -23,7 +24,8 @@ const PART: Duration = Duration::from_secs(30);
 
 /// What the server writes at once: a request of no more is done whole or not at all.
 const RECORDS_AT_ONCE: usize = 500;
-const BYTES_AT_ONCE: usize = 1 << 20;
+/// Keeps a request, with its last line, within 1 MiB: one step of the server, and the default body limit of nginx.
+const BYTES_AT_ONCE: usize = (1 << 20) - 64;
 
 /// Which records an export has; the default: all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,12 +50,27 @@ pub struct Export {
     buffer: BytesMut,
     searched: usize,
     is_over: bool,
+    /// Records of the current response, to compare with the count in its last line.
+    received: u64,
+    /// The count of a last line that differed from `received`. Resuming after the last key would leave a gap.
+    mismatch: Option<u64>,
+}
+
+/// A record with everything that a copy of it needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExportedRecord {
+    /// The record.
+    pub record: Record,
+    /// The timestamp that decides between late writes, RFC 3339; none if the record was never written with one.
+    pub timestamp: Option<String>,
 }
 
 /// The last line of an export.
 #[derive(Deserialize)]
 struct Last {
     end: bool,
+    count: Option<u64>,
     problem: Option<Box<Problem>>,
 }
 
@@ -68,6 +85,8 @@ impl Client {
             buffer: BytesMut::new(),
             searched: 0,
             is_over: false,
+            received: 0,
+            mismatch: None,
         }
     }
 
@@ -77,7 +96,7 @@ impl Client {
             client: self.clone(),
             on_conflict,
             lines: Vec::new(),
-            count: 0,
+            bytes: 0,
             done: Imported::default(),
         }
     }
@@ -87,9 +106,21 @@ impl Export {
     /// The next record; none behind the last one. After a failure that passes, a client that is [repeating](Client::repeating) goes on behind
     /// the last record, and so does any client whose caller asks again.
     ///
+    /// A [`Record`] has no timestamp. To copy records, use [`Import::copy`] or [`Export::next_with_timestamp`].
+    ///
     /// # Errors
-    /// [`Error::BrokenOff`] and [`Error::Transport`] when the rest did not come; [`Error::Refused`] with the server's problem.
+    /// [`Error::BrokenOff`] and [`Error::Transport`] when the rest did not come; [`Error::Refused`] with the server's problem;
+    /// [`Error::Unexpected`] when fewer records came than the server sent.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
+        Ok(self.next_with_timestamp().await?.map(|exported| exported.record))
+    }
+
+    /// Returns the next record with its timestamp, for [`Import::add`].
+    ///
+    /// # Errors
+    /// As [`Export::next`].
+    pub async fn next_with_timestamp(&mut self) -> Result<Option<ExportedRecord>, Error> {
+        let mut may_reconnect = true;
         let end = Instant::now() + self.client.patience();
         let mut pause = FIRST_PAUSE;
         loop {
@@ -100,6 +131,10 @@ impl Export {
             self.answer = None;
             self.buffer.clear();
             self.searched = 0;
+            // The token may have expired during the response. A new request reads the token file again.
+            if matches!(&error, Error::Refused(problem) if problem.status == 401) && std::mem::take(&mut may_reconnect) {
+                continue;
+            }
             if !error.ends_a_read_for_now() || pause >= end.saturating_duration_since(Instant::now()) {
                 return Err(error);
             }
@@ -118,7 +153,8 @@ impl Export {
         self.revision
     }
 
-    async fn read(&mut self) -> Result<Option<Record>, Error> {
+    async fn read(&mut self) -> Result<Option<ExportedRecord>, Error> {
+        self.check_count()?;
         while !self.is_over {
             if let Some(line) = self.line() {
                 return self.take(&line);
@@ -127,8 +163,10 @@ impl Export {
                 Some(answer) => answer,
                 none => {
                     let answer = ask(&self.client, &self.options).await?;
-                    let revision = stated(&answer, header::REVISION).and_then(|text| text.parse().ok());
-                    self.revision = self.revision.or(revision);
+                    if self.revision.is_none() {
+                        self.revision = Some(stated_revision(&answer)?);
+                    }
+                    self.received = 0;
                     none.insert(answer)
                 }
             };
@@ -151,13 +189,31 @@ impl Export {
         Some(line.freeze())
     }
 
-    fn take(&mut self, line: &[u8]) -> Result<Option<Record>, Error> {
-        if let Ok(record) = serde_json::from_slice::<Record>(line) {
+    fn check_count(&self) -> Result<(), Error> {
+        let Some(count) = self.mismatch else { return Ok(()) };
+        let received = self.received;
+        Err(Error::Unexpected {
+            status: 200,
+            body: format!("the export counted {count} records, but {received} arrived; start a new export"),
+        })
+    }
+
+    fn take(&mut self, line: &[u8]) -> Result<Option<ExportedRecord>, Error> {
+        if let Ok(mut envelope) = serde_json::from_slice::<Envelope>(line)
+            && let (timestamp, Ok(record)) = (envelope.timestamp.take(), Record::try_from(envelope))
+        {
             self.options.start_after = Some(record.key.clone());
-            return Ok(Some(record));
+            self.received += 1;
+            return Ok(Some(ExportedRecord { record, timestamp }));
         }
         match serde_json::from_slice(line) {
-            Ok(Last { end: true, .. }) => {
+            Ok(Last {
+                end: true,
+                count: Some(count),
+                ..
+            }) => {
+                self.mismatch = Some(count).filter(|count| *count != self.received);
+                self.check_count()?;
                 self.is_over = true;
                 self.answer = None;
                 Ok(None)
@@ -178,7 +234,7 @@ async fn ask(client: &Client, options: &ExportOptions) -> Result<Response, Error
     let texts = texts.into_iter().filter_map(|(name, text)| Some((name, text.clone()?)));
     let query: Vec<_> = texts.chain(options.read.query()).collect();
     let request = client.tenants(Method::GET, "export").query(&query).timeout(WHOLE);
-    let answer = timeout(PART, request.send()).await.map_err(|_| Error::BrokenOff)?;
+    let answer = timeout(PART, client.execute(request)).await.map_err(|_| Error::BrokenOff)?;
     accepted(answer?).await
 }
 
@@ -224,12 +280,13 @@ pub struct Imported {
 pub struct Import {
     client: Client,
     on_conflict: OnConflict,
-    lines: Vec<u8>,
-    count: usize,
+    /// Lines that wait to be written, and the sum of their lengths.
+    lines: Vec<String>,
+    bytes: usize,
     done: Imported,
 }
 
-/// A record on its way into an import: one of an export, or [`Operation::put`].
+/// A record on its way into an import: an [`ExportedRecord`], or [`Operation::put`]. A plain [`Record`] is written without a timestamp.
 #[derive(Clone, Debug)]
 pub struct NewRecord(serde_json::Value);
 
@@ -244,6 +301,16 @@ impl From<Record> for NewRecord {
             "expires_at": record.expires_at,
             "meta": record.meta,
         }))
+    }
+}
+
+impl From<ExportedRecord> for NewRecord {
+    fn from(ExportedRecord { record, timestamp }: ExportedRecord) -> Self {
+        let NewRecord(mut line) = record.into();
+        if let (Some(members), Some(timestamp)) = (line.as_object_mut(), timestamp) {
+            members.insert("timestamp".to_owned(), timestamp.into());
+        }
+        NewRecord(line)
     }
 }
 
@@ -268,10 +335,10 @@ impl Import {
     /// `storage-quota-exceeded`.
     pub async fn add(&mut self, record: impl Into<NewRecord>) -> Result<(), Error> {
         let NewRecord(line) = record.into();
-        self.lines.extend_from_slice(line.to_string().as_bytes());
-        self.lines.push(b'\n');
-        self.count += 1;
-        if self.count >= RECORDS_AT_ONCE || self.lines.len() >= BYTES_AT_ONCE {
+        let line = format!("{line}\n");
+        self.bytes += line.len();
+        self.lines.push(line);
+        while self.lines.len() >= RECORDS_AT_ONCE || self.bytes > BYTES_AT_ONCE {
             self.write().await?;
         }
         Ok(())
@@ -288,6 +355,17 @@ impl Import {
         Ok(())
     }
 
+    /// Takes the remaining records of an export, with their timestamps. After a failure, the same call continues the copy.
+    ///
+    /// # Errors
+    /// As [`Export::next`] and [`Import::add`].
+    pub async fn copy(&mut self, export: &mut Export) -> Result<(), Error> {
+        while let Some(record) = export.next_with_timestamp().await? {
+            self.add(record).await?;
+        }
+        Ok(())
+    }
+
     /// What has been written so far.
     pub fn done(&self) -> Imported {
         self.done
@@ -298,21 +376,33 @@ impl Import {
     /// # Errors
     /// As [`Import::add`].
     pub async fn finish(mut self) -> Result<Imported, Error> {
-        if self.count > 0 {
+        while !self.lines.is_empty() {
             self.write().await?;
         }
         Ok(self.done)
     }
 
+    /// Writes the first lines that fit one request. A line above the size limit gets a request of its own.
     async fn write(&mut self) -> Result<(), Error> {
+        let (mut body, mut count) = (String::new(), 0);
+        for line in self.lines.iter().take(RECORDS_AT_ONCE) {
+            if count > 0 && body.len() + line.len() > BYTES_AT_ONCE {
+                break;
+            }
+            body.push_str(line);
+            count += 1;
+        }
+        let bytes = body.len();
+        // The server refuses a request whose count differs from the lines that arrived.
+        body.push_str(&format!("{{\"end\":true,\"count\":{count}}}\n"));
         let request = self.client.tenants(Method::POST, "import");
         let request = request
             .query(&[("on_conflict", self.on_conflict.as_str())])
             .header(CONTENT_TYPE, "application/x-ndjson")
-            .body(self.lines.clone());
+            .body(body);
         let written: Imported = self.client.send(Effect::Write, request).await?.json().await?;
-        self.lines.clear();
-        self.count = 0;
+        self.lines.drain(..count);
+        self.bytes -= bytes;
         self.done = Imported {
             imported: self.done.imported + written.imported,
             skipped: self.done.skipped + written.skipped,

@@ -1,0 +1,78 @@
+//! Headers that a proxy may change or drop: revisions in responses, and metadata in requests.
+
+use std::collections::BTreeMap;
+
+use kvfleet_api::header;
+use reqwest::{RequestBuilder, Response};
+
+use super::{
+    client::{Client, Effect, stated},
+    error::Error,
+};
+
+/// Parses a header that the result of the call depends on.
+pub(super) fn required<T>(response: &Response, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, Error> {
+    let text = stated(response, name);
+    text.and_then(parse).ok_or_else(|| {
+        let found = text.map_or("missing".to_owned(), |text| format!("`{text:.60}`"));
+        Error::Unexpected {
+            status: response.status().as_u16(),
+            body: format!("the header {name} is {found}; a proxy must pass it on unchanged"),
+        }
+    })
+}
+
+/// Returns the revision in `KV-Revision`.
+pub(super) fn stated_revision(response: &Response) -> Result<u64, Error> {
+    required(response, header::REVISION, |text| text.parse().ok())
+}
+
+/// Returns the revision in `ETag`. The `KV-Revision` of a read is no substitute: it is the member's revision.
+pub(super) fn record_revision(response: &Response) -> Result<u64, Error> {
+    required(response, "etag", |tag| {
+        // A proxy that compresses a response makes its tag weak (nginx) or appends the coding (Apache, Caddy).
+        let tag = tag.strip_prefix("W/").unwrap_or(tag).strip_prefix('"')?.strip_suffix('"')?;
+        let digits = match tag.split_once('-') {
+            Some((digits, "gzip" | "zstd" | "br" | "deflate")) => digits,
+            _ => tag,
+        };
+        digits.parse().ok().filter(|revision| *revision > 0)
+    })
+}
+
+impl Client {
+    /// Sends a write with one header for each metadata entry, or with `KV-Metadata` if an entry could be lost that way.
+    pub(super) async fn send_with_metadata(
+        &self,
+        effect: Effect,
+        mut request: RequestBuilder,
+        meta: &BTreeMap<String, String>,
+    ) -> Result<Response, Error> {
+        if !meta.iter().all(|(name, text)| is_plain(name, text))
+            && let Some(copy) = request.try_clone()
+        {
+            match self.send(effect, copy.header(header::METADATA, json_object(meta))).await {
+                // A member that does not know the header names it in lower case.
+                Err(Error::Refused(problem)) if problem.pointer.as_deref() == Some(header::METADATA) => {}
+                result => return result,
+            }
+        }
+        for (name, text) in meta {
+            request = request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes());
+        }
+        self.send(effect, request).await
+    }
+}
+
+/// Whether an entry travels unchanged as a header of its own. nginx drops names with other characters.
+fn is_plain(name: &str, text: &str) -> bool {
+    let is_plain_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    is_plain_name && text.trim_matches(' ') == text && !text.bytes().any(|byte| byte.is_ascii_control())
+}
+
+/// Names that differ only in case both stay, so that the server refuses them.
+fn json_object(meta: &BTreeMap<String, String>) -> String {
+    let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\x7f', r"\u007f");
+    let member = |(name, text): (&String, &String)| format!("{}:{}", quoted(&name.to_ascii_lowercase()), quoted(text));
+    format!("{{{}}}", meta.iter().map(member).collect::<Vec<_>>().join(","))
+}

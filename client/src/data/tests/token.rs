@@ -1,0 +1,67 @@
+//! A token that is rotated in a mounted Secret.
+
+use std::{fs, path::PathBuf};
+
+use kvfleet_api::{Code, Problem};
+use serde_json::json;
+
+use super::{
+    scripted::{Server, response},
+    transfer::exported,
+};
+use crate::data::{ChangesOptions, Client, Error, ExportOptions};
+
+fn unauthorized() -> String {
+    let problem = Problem::new(Code::TokenInvalid, "revoked", "t");
+    response(401, &[], &serde_json::to_string(&problem).unwrap())
+}
+
+fn secret(name: &str, server: &Server) -> PathBuf {
+    let directory = std::env::temp_dir().join(format!("kvfleet-secret-{name}-{}", std::process::id()));
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join("endpoint"), format!("{}\n", server.endpoint)).unwrap();
+    fs::write(directory.join("token"), "first\n").unwrap();
+    directory
+}
+
+fn tokens(server: &Server) -> Vec<String> {
+    let token = |head: &str| Some(head.split_once("authorization: bearer ")?.1.lines().next()?.to_owned());
+    server.requests().iter().filter_map(|request| token(&request.head)).collect()
+}
+
+#[tokio::test]
+async fn every_kind_of_call_reads_the_token_file_again_after_a_401() {
+    let changes = json!({"changes": [{"type": "delete", "key": "a", "revision": 2, "time": ""}], "revision": 2});
+    let successes = [
+        response(204, &["kv-existed: true"], ""),
+        response(200, &[], &changes.to_string()),
+        exported(&[], &json!({"end": true, "count": 0})),
+    ];
+    let server = Server::start(successes.into_iter().flat_map(|success| [unauthorized(), success])).await;
+    let directory = secret("rotated", &server);
+    let client = Client::from_secret(&directory).unwrap();
+    let rotate = |token| fs::write(directory.join("token"), token).unwrap();
+
+    rotate("second");
+    assert!(client.delete("a").await.unwrap());
+    rotate("third");
+    assert_eq!(client.changes(ChangesOptions::default()).next().await.unwrap().key, "a");
+    rotate("fourth");
+    assert_eq!(client.export_records(ExportOptions::default()).next().await.unwrap(), None);
+
+    assert_eq!(tokens(&server), ["first", "second", "second", "third", "third", "fourth"]);
+    assert!(!format!("{client:?}").contains("fourth"));
+    fs::remove_dir_all(directory).unwrap();
+}
+
+#[tokio::test]
+async fn an_unchanged_or_missing_token_file_leaves_the_refusal() {
+    let server = Server::start([unauthorized(), unauthorized()]).await;
+    let directory = secret("unchanged", &server);
+    let client = Client::from_secret(&directory).unwrap();
+    assert!(matches!(client.get("a").await, Err(Error::Refused(_))));
+    fs::remove_dir_all(&directory).unwrap();
+    assert!(matches!(client.get("a").await, Err(Error::Refused(_))));
+    assert_eq!(tokens(&server), ["first", "first"]);
+    assert!(Client::from_secret(&directory).unwrap_err().to_string().contains("endpoint"));
+}

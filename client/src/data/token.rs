@@ -1,0 +1,47 @@
+//! The bearer token of a client and its clones, and the file that a rotation replaces.
+
+use std::{
+    fmt,
+    path::PathBuf,
+    sync::{Arc, PoisonError, RwLock},
+};
+
+pub(super) struct Token {
+    current: RwLock<Arc<str>>,
+    file: Option<PathBuf>,
+}
+
+impl Token {
+    pub(super) fn new(token: &str, file: Option<PathBuf>) -> Self {
+        Token {
+            current: RwLock::new(token.trim().into()),
+            file,
+        }
+    }
+
+    pub(super) fn current(&self) -> Arc<str> {
+        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn has_file(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Reads the file again, and returns its token if that differs from the refused one.
+    pub(super) async fn reload(&self, refused: &str) -> Option<Arc<str>> {
+        let text = tokio::fs::read_to_string(self.file.as_ref()?).await.ok()?;
+        let token: Arc<str> = text.trim().into();
+        if token.is_empty() || *token == *refused {
+            return None;
+        }
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&token);
+        Some(token)
+    }
+}
+
+/// Omits the token, so that it stays out of logs.
+impl fmt::Debug for Token {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Token").field("file", &self.file).finish_non_exhaustive()
+    }
+}

@@ -37,3 +37,12 @@
   - {call: get, with: {key: a}, gives: {value: "9223372036854775807"}}
   - {call: put, with: {key: b, value: text, content_type: text/plain}}
   - {call: add, with: {key: b, amount: 1}, fails: {code: kind-mismatch}}
+
+- scenario: an update without a media type keeps the kind and the media type
+  steps:
+  - {call: create, with: {key: a, value: one}}
+  - {call: update, with: {key: a, value: two}, gives: {record: {kind: string, value: two}}}
+  - {call: update, with: {key: a, value: ""}, gives: {record: {kind: string, value: ""}}}
+  - {call: update, with: {key: a, value: {bytes: [255]}}, fails: {code: kind-mismatch}}
+  - {call: put, with: {key: b, value: one, content_type: image/png}}
+  - {call: update, with: {key: b, value: ""}, gives: {record: {kind: bytes, value: "", content_type: image/png}}}

@@ -105,6 +105,7 @@
   - {call: get, with: {key: short}, gives: null, within: 10}
   - {call: get, with: {key: long}, gives: {value: one}}
   - {call: put, with: {key: bad, value: one, ttl: 0.5}, fails: {code: invalid-ttl, status: 400, pointer: ttl}}
+  - {call: put, with: {key: bad, value: one, ttl: 0.0001}, fails: {code: invalid-ttl, status: 400, pointer: ttl}}
 
 - scenario: a read says how fresh it is
   steps:

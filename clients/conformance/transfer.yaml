@@ -47,3 +47,11 @@
   - {call: get, with: {key: b}, gives: {value: new, revision: $last}}
   - {call: import_records, with: {records: []}, gives: {imported: 0, skipped: 0, revision: null}}
   - {call: import_records, with: {records: [{op: delete, key: b}]}, fails: {code: invalid-body, pointer: /1/op}}
+
+- scenario: a copy keeps the timestamp
+  steps:
+  - {call: put, with: {key: copied, value: one, timestamp: 1700000000000}}
+  # A record that lost its timestamp would be written as of now.
+  - {call: import_records, with: {exported: {}}, gives: {imported: 1}}
+  - {call: put, with: {key: copied, value: early, timestamp: 1699999999999}, fails: {code: stale-timestamp, current_timestamp: 1700000000000}}
+  - {call: put, with: {key: copied, value: later, timestamp: 1700000000001}}

@@ -299,8 +299,8 @@ def test_an_import_is_sent_in_parts_that_are_whole_or_absent():
     sizes = []
 
     def handle(request):
-        lines = request.content.split(b"\n")
-        assert all(json.loads(line) for line in lines)
+        *lines, last = (json.loads(line) for line in request.content.splitlines())
+        assert last == {"end": True, "count": len(lines)}
         sizes.append(len(lines))
         return httpx.Response(200, json={"imported": len(lines), "skipped": 0, "revision": sum(sizes)})
 
@@ -309,7 +309,7 @@ def test_an_import_is_sent_in_parts_that_are_whole_or_absent():
     assert (sizes, done.imported, done.revision) == ([500, 500, 200], 1_200, 1_200)
     sizes.clear()
     client.import_records(Operation.put(str(number), "x" * 400_000) for number in range(7))
-    assert sizes == [3, 3, 1]
+    assert sizes == [2, 2, 2, 1]
 
 
 def test_the_elements_of_a_list_are_no_text():

@@ -14,11 +14,14 @@ from urllib.parse import quote
 
 import httpx
 
-from . import envelopes
+from . import arguments, envelopes
 from .changes import Changes
+from .credentials import TokenFile
 from .errors import Refused, Unexpected
+from .headers import METADATA, metadata, record_revision, required, stated_revision, without_metadata_header
+from .importing import import_all
 from .operations import Check, Duration, Operation, Timestamp, milliseconds, unix_milliseconds
-from .transfer import Export, bodies
+from .transfer import Export
 from .transport import send, stream
 from .types import (
     BatchAnswer,
@@ -61,8 +64,8 @@ class Client:
 
     Arguments that many methods have:
 
-    - ``ttl``: how long the record lives, in seconds or as a timedelta. 0 = no expiry. None = the tenant's default, and when a record is
-      changed: as before.
+    - ``ttl``: how long the record lives, in seconds, as a timedelta or as text (``"1h"``). 0 = no expiry. None = the tenant's default,
+      and when a record is changed: as before.
     - ``meta``: metadata, by names in lower case.
     - ``if_revision``: only if the record has this revision; 0 = only if it is absent.
     - ``timestamp``: when the write happened, a datetime or Unix milliseconds. It is refused (``stale-timestamp``) if something later is there.
@@ -85,6 +88,7 @@ class Client:
         self._server = server
         self._endpoint = endpoint
         self._token = token.strip()
+        self._auth: TokenFile | None = None
         self._within: float | None = None
         self._key: str | None = None
         if http is None:
@@ -100,9 +104,14 @@ class Client:
 
     @classmethod
     def from_secret(cls, directory: str | os.PathLike[str]) -> Client:
-        """A client from the credentials Secret, mounted at `directory`: its files ``endpoint``, ``token`` and, if there is one, ``ca.crt``."""
+        """A client from the credentials Secret, mounted at `directory`: its files ``endpoint``, ``token`` and, if there is one, ``ca.crt``.
+
+        After a 401 it reads ``token`` again, and repeats the request if the token was rotated.
+        """
         endpoint, token, ca = (Path(directory) / name for name in _ENTRIES)
-        return cls(endpoint.read_text(), token.read_text(), ca=ca if ca.exists() else None)
+        client = cls(endpoint.read_text(), token.read_text(), ca=ca if ca.exists() else None)
+        client._auth = TokenFile(token)
+        return client
 
     @classmethod
     def from_env(cls, prefix: str = "KVFLEET_") -> Client:
@@ -148,7 +157,7 @@ class Client:
     def put(
         self,
         key: str,
-        value: str | bytes,
+        value: Any,
         *,
         content_type: str | None = None,
         ttl: Duration | None = None,
@@ -157,10 +166,11 @@ class Client:
         timestamp: Timestamp | None = None,
         ack: str = "quorum",
     ) -> Written:
-        """Writes a record, whatever is there. The media type decides its kind; none = bytes.
+        """Writes a record, whatever is there. The media type decides its kind; none = bytes, or JSON for a dict, list or number.
 
         Refused: ``precondition-failed``, ``value-too-large``, ``storage-quota-exceeded``, ``key-count-exceeded``, ``tenant-read-only``.
         """
+        value, content_type = arguments.body(value, content_type)
         headers = {"content-type": content_type or _BYTES, **_written_with(meta, if_revision)}
         response = self._keyed("PUT", "keys", key, query=_ttl(ttl) | _dated(timestamp) | _ack(ack), headers=headers, content=value)
         return _written(response)
@@ -186,7 +196,7 @@ class Client:
         envelope = Operation.create(key, value, **options).body
         return _written(self._post("keys", envelope, _dated(timestamp) | _ack(ack)))
 
-    def update(self, key: str, value: str | bytes, **options: Any) -> Patched:
+    def update(self, key: str, value: Any, **options: Any) -> Patched:
         """Replaces the value of a record that is there; the options are those of `patch`."""
         return self.patch(key, value=value, **options)
 
@@ -194,7 +204,7 @@ class Client:
         self,
         key: str,
         *,
-        value: str | bytes | None = None,
+        value: Any = None,
         merge: Any = _KEEP,
         steps: Sequence[Mapping[str, Any]] | None = None,
         content_type: str | None = None,
@@ -207,7 +217,7 @@ class Client:
         """Changes a record that is there; what is not named stays. In `meta`, an empty text removes a name.
 
         At most one of: `value` takes the value's place, and must be of the record's kind; `merge` is a merge patch (RFC 7396) and `steps`
-        a JSON patch (RFC 6902) of a JSON value.
+        a JSON patch (RFC 6902) of a JSON value. Without `content_type`, a str or bytes keeps the record's kind and media type.
 
         Refused: ``key-not-found``, ``kind-mismatch``, ``unsupported-patch``; otherwise as `put`.
         """
@@ -220,10 +230,21 @@ class Client:
         elif steps is not None:
             content, headers["content-type"] = _json(steps), "application/json-patch+json"
         elif value is not None:
-            headers["content-type"] = content_type or _BYTES
-        response = self._keyed("PATCH", "keys", key, query=_ttl(ttl) | _dated(timestamp) | _ack(ack), headers=headers, content=content)
+            content, content_type = arguments.body(value, content_type)
+            if content_type:
+                headers["content-type"] = content_type
+            elif not content:
+                # An empty body with neither a media type nor a kind would leave the value as it is.
+                headers["kv-kind"] = "bytes"
+        query = _ttl(ttl) | _dated(timestamp) | _ack(ack)
+        try:
+            response = self._keyed("PATCH", "keys", key, query=query, headers=headers, content=content)
+        except Refused as error:
+            if "kv-kind" not in headers or error.code not in ("kind-mismatch", "idempotency-mismatch"):
+                raise
+            response = self._keyed("PATCH", "keys", key, query=query, headers=headers | {"kv-kind": "string"}, content=content)
         # The record may have changed again: then its entity tag is of a later revision.
-        revision = _number(response, "kv-revision") or 0
+        revision = stated_revision(response)
         return Patched(revision, None if response.status_code == 204 else _read(response, envelopes.record))
 
     def get(
@@ -245,14 +266,14 @@ class Client:
         return Item(
             value=response.content,
             content_type=response.headers.get("content-type"),
-            revision=_revision(response),
+            revision=record_revision(response),
             staleness=None if staleness is None else staleness / 1000,
         )
 
     def delete(self, key: str, *, timestamp: Timestamp | None = None, ack: str = "quorum") -> bool:
         """Deletes a record; says whether it was there. With a `timestamp`, no older write brings it back."""
-        existed: str | None = self._keyed("DELETE", "keys", key, query=_dated(timestamp) | _ack(ack)).headers.get("kv-existed")
-        return existed == "true"
+        response = self._keyed("DELETE", "keys", key, query=_dated(timestamp) | _ack(ack))
+        return required(response, "KV-Existed", "true|false") == "true"
 
     def add(
         self,
@@ -348,7 +369,7 @@ class Client:
     ) -> Several:
         """Reads up to 1,000 records, all as of one moment; those that are absent are left out. Refused: ``batch-too-large``."""
         query = _fresh(consistency, max_staleness, min_revision)
-        return _read(self._post("batch/get", {"keys": list(keys)}, query, is_read=True), envelopes.several)
+        return _read(self._post("batch/get", {"keys": arguments.keys(keys)}, query, is_read=True), envelopes.several)
 
     def batch(self, operations: Iterable[Operation]) -> BatchAnswer:
         """Does all operations, or none. Refused: as the first one that cannot be done; `Refused.pointer` names it (``/ops/3``)."""
@@ -403,7 +424,8 @@ class Client:
         texts = {"prefix": prefix, "start": start, "end": end, "start_after": start_after, "delimiter": delimiter, "cursor": cursor}
         flags = {"reverse": "true" if reverse else None, "keys_only": "true" if keys_only else None}
         numbers = {"limit": limit, "max_bytes": max_bytes}
-        given = {name: str(value) for name, value in (texts | flags | numbers).items() if value is not None}
+        given = {name: value for name, value in (texts | flags).items() if value is not None}
+        given |= {name: str(value) for name, value in numbers.items() if value is not None}
         response = self._send("GET", f"{self._endpoint}/keys", query=given | _fresh(consistency, max_staleness, min_revision))
         return _read(response, envelopes.page)
 
@@ -462,7 +484,7 @@ class Client:
         query |= _fresh(consistency, max_staleness, min_revision)
 
         def ask(place: dict[str, str]) -> httpx.Response:
-            return stream(self._http, self._request("GET", f"{self._endpoint}/export", query=query | place, timeout=_WAIT))
+            return stream(self._http, self._request("GET", f"{self._endpoint}/export", query=query | place, timeout=_WAIT), self._auth)
 
         return Export(ask, start_after=start_after, within=self._within or 0)
 
@@ -470,23 +492,20 @@ class Client:
         """Writes records as they come: those of an export, or `Operation.put`. Up to 500 go in one request, all of them or none.
 
         `on_conflict` says what becomes of keys that are there: ``overwrite``, ``skip`` (they stay) or ``fail``. An import that has failed can
-        be made again from its beginning; with ``skip``, what is in stays as it is.
+        be made again from its beginning; with ``skip``, what is in stays as it is. An `Export` is also set back to the last record that was
+        written, so the same call with the same export continues the copy.
 
         Refused: ``key-exists``, ``invalid-body``, ``storage-quota-exceeded``; `Refused.pointer` names a record by its place in the request.
         """
-        done = Imported(imported=0, skipped=0, revision=None)
-        for body in bodies(records):
+
+        def write(body: bytes) -> Imported:
             headers = {"content-type": "application/x-ndjson"}
             # Not by `_send`: an import refuses an `Idempotency-Key`.
             request = self._request("POST", f"{self._endpoint}/import", query={"on_conflict": on_conflict}, headers=headers, content=body)
-            response = send(self._http, request, is_read=False, within=self._within)
-            sent: dict[str, Any] = _read(response, json.loads)
-            done = Imported(
-                imported=done.imported + sent["imported"],
-                skipped=done.skipped + sent["skipped"],
-                revision=sent.get("revision", done.revision),
-            )
-        return done
+            response = send(self._http, request, is_read=False, within=self._within, auth=self._auth)
+            return _read(response, lambda text: _imported(json.loads(text)))
+
+        return import_all(records, write)
 
     # The tenant
 
@@ -511,7 +530,8 @@ class Client:
     def _keyed(self, method: str, resource: str, key: str, query: dict[str, str], **request: Any) -> httpx.Response:
         """Sends a request about one key."""
         # A URL library resolves dot segments before it sends them; in the query they stay what they are.
-        if any(segment in (".", "..") for segment in key.split("/")):
+        # A proxy may also merge slashes.
+        if any(segment in (".", "..") for segment in arguments.text("the key", key).split("/")) or "//" in f"/{key}":
             return self._send(method, f"{self._endpoint}/{resource}", query=query | {"key": key}, **request)
         return self._send(method, f"{self._endpoint}/{resource}/{quote(key, safe='/-_.~')}", query=query, **request)
 
@@ -527,7 +547,13 @@ class Client:
             key = self._key or str(uuid.uuid4())
             escaped = key.replace("\\", "\\\\").replace('"', '\\"')
             request.headers["idempotency-key"] = f'"{escaped}"'
-        return send(self._http, request, is_read=is_read or method == "GET", within=self._within)
+        try:
+            return send(self._http, request, is_read=is_read or method == "GET", within=self._within, auth=self._auth)
+        except Refused as error:
+            # A member that does not know the header names it in lower case.
+            if error.pointer != METADATA or METADATA not in request.headers:
+                raise
+        return self._send(method, url, is_read=is_read, **parts | {"headers": without_metadata_header(parts["headers"])})
 
     def _request(
         self,
@@ -542,6 +568,9 @@ class Client:
         sent = [(b"authorization", f"Bearer {self._token}".encode())]
         # Text of metadata travels as UTF-8.
         sent += [(name.encode(), text.encode()) for name, text in (headers or {}).items()]
+        for name, given in (query or {}).items():
+            if isinstance(given, (bytes, bytearray)):
+                arguments.text(name, given)
         request = self._http.build_request(method, url, params=dict(query) if query else None, headers=sent, content=content)
         if timeout is not None:
             request.extensions["timeout"] = timeout.as_dict()
@@ -575,17 +604,22 @@ def _fresh(consistency: str, max_staleness: Duration | None, min_revision: int |
 
 
 def _written_with(meta: Mapping[str, str] | None, if_revision: int | None) -> dict[str, str]:
-    headers = {f"kv-meta-{name}": text for name, text in (meta or {}).items()}
+    headers = metadata(meta or {})
     return headers if if_revision is None else {**headers, "kv-if-revision": str(if_revision)}
 
 
 def _written(response: httpx.Response) -> Written:
-    return Written(revision=_revision(response), created=response.status_code == 201)
+    revision = _number(response, "kv-revision") or record_revision(response)
+    return Written(revision=revision, created=response.status_code == 201)
 
 
 def _results(sent: dict[str, Any]) -> list[Done]:
     # Later servers may say more.
     return [Done(**{name: one[name] for name in Done.__dataclass_fields__ if name in one}) for one in sent["results"]]
+
+
+def _imported(sent: dict[str, Any]) -> Imported:
+    return Imported(imported=sent["imported"], skipped=sent["skipped"], revision=sent.get("revision"))
 
 
 def _counted(sent: dict[str, Any]) -> Counted:
@@ -599,11 +633,6 @@ def _changed_list(sent: dict[str, Any]) -> ChangedList:
 def _number(response: httpx.Response, name: str) -> int | None:
     text = response.headers.get(name, "").strip('"')
     return int(text) if text.isdecimal() else None
-
-
-def _revision(response: httpx.Response) -> int:
-    """The record's. A local read also has ``KV-Revision``, which is that of the state."""
-    return _number(response, "etag") or _number(response, "kv-revision") or 0
 
 
 def _read(response: httpx.Response, reader: Callable[[str], _T]) -> _T:

@@ -17,6 +17,8 @@ from .types import Change, Page, Record, Several
 Reader = Callable[[str, int], "tuple[Any, int]"]
 
 _plain: Reader = json.JSONDecoder().raw_decode
+# Python refuses to convert integers of more than 4,300 digits.
+_unconverted: Reader = json.JSONDecoder(parse_int=str).raw_decode
 _space = re.compile(r"[ \t\r\n]*")
 
 
@@ -26,7 +28,7 @@ def _skip(text: str, at: int) -> int:
 
 
 def _raw(text: str, at: int) -> tuple[str, int]:
-    _, end = _plain(text, at)
+    _, end = _unconverted(text, at)
     return text[at:end], end
 
 
@@ -80,6 +82,7 @@ def _record(text: str, at: int) -> tuple[Record, int]:
         expires_at=sent["expires_at"],
         meta=sent.get("meta", {}),
         count=sent.get("count"),
+        timestamp=sent.get("timestamp"),
     )
     return record, end
 

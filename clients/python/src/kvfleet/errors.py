@@ -11,6 +11,7 @@ NOT_APPLIED = "not-applied"
 UNKNOWN = "unknown"
 
 _DOUBT = "; a write may have taken effect: read before you repeat it"
+_PROXY_LIMIT = "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once"
 
 
 class Error(Exception):
@@ -93,13 +94,13 @@ class Unexpected(Error):
         self.outcome = NOT_APPLIED if 400 <= status < 500 else UNKNOWN
 
     def ends_a_read_for_now(self) -> bool:
-        return self.status in (502, 503, 504)
+        return self.status in (429, 502, 503, 504)
 
 
 class Unreachable(Error):
     """The connection failed or was too slow. `outcome` is ``unknown`` unless nothing was sent."""
 
-    def __init__(self, cause: httpx.TransportError) -> None:
+    def __init__(self, cause: httpx.RequestError) -> None:
         never_sent = isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
         said = str(cause) or type(cause).__name__
         super().__init__(f"the request to the server failed: {said}{'' if never_sent else _DOUBT}")
@@ -116,7 +117,7 @@ def refusal(response: httpx.Response) -> Error:
     try:
         error = Refused(json.loads(response.content))
     except (ValueError, KeyError, TypeError):
-        error = Unexpected(response.status_code, response.text)
+        error = Unexpected(response.status_code, _PROXY_LIMIT if response.status_code == 413 else response.text)
     wait = response.headers.get("retry-after", "")
     error.retry_after = float(wait) if wait.isdecimal() else None
     return error

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import base64
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-#: Seconds, or a timedelta; 0 = no expiry.
-Duration = int | float | timedelta
+#: Seconds, a timedelta, or text such as "1h30m"; 0 = no expiry.
+Duration = int | float | timedelta | str
 
 
 #: When a write happened: a datetime, or Unix milliseconds.
@@ -23,8 +24,15 @@ def unix_milliseconds(timestamp: Timestamp) -> int:
 
 def milliseconds(duration: Duration) -> str:
     """A duration as the server reads it."""
+    if isinstance(duration, str):
+        return duration
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
-    return f"{round(seconds * 1000)}ms"
+    try:
+        rounded = round(seconds * 1000)
+    except (TypeError, ValueError, OverflowError):
+        raise ValueError(f'{duration!r} is no duration: give seconds, a timedelta or text such as "1h"') from None
+    # Only zero may become 0, which means no expiry.
+    return f"{rounded or (int(math.copysign(1, seconds)) if seconds else 0)}ms"
 
 
 @dataclass(frozen=True)

@@ -1,29 +1,25 @@
-"""All records of a tenant, one after the other, and records back into one. However many there are, both need the memory of a few.
+"""All records of a tenant, one after the other. However many there are, it needs the memory of a few.
 
-In: a call that begins an export, or records. Out: a record for each ``next``, or the bodies of imports.
+In: a call that begins an export. Out: a record for each ``next``.
 """
 
 from __future__ import annotations
 
-import base64
 import json
 import time
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NoReturn
+from collections.abc import Callable, Iterator
+from typing import NoReturn
 
 import httpx
 
 from . import envelopes
 from .errors import Error, Unexpected, Unreachable, refusal
-from .operations import Operation
+from .headers import stated_revision
 from .types import Record
 
 #: Between an attempt and the next one, in seconds; doubled each time, up to the longest.
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
-#: What the server writes at once: a request of no more is done whole or not at all.
-_RECORDS_AT_ONCE = 500
-_BYTES_AT_ONCE = 1 << 20
 
 
 class Export(Iterator[Record]):
@@ -41,16 +37,29 @@ class Export(Iterator[Record]):
         self._within = within
         self._lines: Iterator[bytes] | None = None
         self._is_over = False
+        #: Records of the current response, to compare with the count in its last line.
+        self._count = 0
+        #: Set when records were lost before `reached`, so that resuming would leave a gap.
+        self._gap: Error | None = None
+
+    def rewind(self, reached: str | None) -> None:
+        """Continues after an earlier value of `reached`."""
+        self.reached, self._lines, self._is_over = reached, None, False
 
     def __next__(self) -> Record:
         """The next record. Raises an `Error` when the rest does not come; ``next`` after that asks for it again."""
         end = time.monotonic() + self._within
         pause = _FIRST_PAUSE
+        may_reconnect = True
         while not self._is_over:
             try:
                 return self._read()
             except Error as error:
                 self._lines = None
+                if error.status == 401 and may_reconnect:
+                    # The token expired during the response. A new request reads the token file again.
+                    may_reconnect = False
+                    continue
                 pause = max(pause, error.retry_after or 0)
                 if not error.ends_a_read_for_now() or time.monotonic() + pause >= end:
                     raise
@@ -59,8 +68,10 @@ class Export(Iterator[Record]):
         raise StopIteration
 
     def _read(self) -> Record:
+        if self._gap:
+            raise self._gap
         if self._lines is None:
-            self._lines = self._received()
+            self._lines, self._count = self._received(), 0
         line = next(self._lines, None)
         if line is None:
             raise Unreachable(httpx.RemoteProtocolError("the export broke off before its end"))
@@ -69,6 +80,7 @@ class Export(Iterator[Record]):
         except (ValueError, LookupError, TypeError) as cause:
             self._end(line, cause)
         self.reached = record.key
+        self._count += 1
         return record
 
     def _end(self, line: bytes, cause: Exception) -> NoReturn:
@@ -76,6 +88,10 @@ class Export(Iterator[Record]):
         try:
             last = json.loads(line)
             is_whole = last["end"]
+            if is_whole and last["count"] != self._count:
+                detail = f"the export counted {last['count']} records, but {self._count} arrived; start a new export"
+                self._gap = Unexpected(200, detail)
+                raise self._gap from None
             failure = None if is_whole else refusal(httpx.Response(last["problem"]["status"], json=last["problem"]))
         except (ValueError, LookupError, TypeError):
             raise Unexpected(200, line.decode(errors="replace")) from cause
@@ -89,7 +105,7 @@ class Export(Iterator[Record]):
         response = self._ask({} if self.reached is None else {"start_after": self.reached})
         try:
             if self.revision is None:
-                self.revision = int(response.headers["kv-revision"])
+                self.revision = stated_revision(response)
             parts: list[bytes] = []
             for part in response.iter_bytes():
                 # Not `iter_lines`, for which text has more ends of lines than JSON.
@@ -98,37 +114,7 @@ class Export(Iterator[Record]):
                 for other in others:
                     yield b"".join(parts)
                     parts = [other]
-        except httpx.TransportError as cause:
+        except (httpx.TransportError, httpx.DecodingError) as cause:
             raise Unreachable(cause) from cause
         finally:
             response.close()
-
-
-def bodies(records: Iterable[Record | Operation]) -> Iterator[bytes]:
-    """The lines of these records, in requests that are done whole or not at all."""
-    lines: list[bytes] = []
-    size = 0
-    for record in records:
-        line = json.dumps(_line(record), ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode()
-        lines.append(line)
-        size += len(line)
-        if len(lines) >= _RECORDS_AT_ONCE or size >= _BYTES_AT_ONCE:
-            yield b"\n".join(lines)
-            lines, size = [], 0
-    if lines:
-        yield b"\n".join(lines)
-
-
-def _line(record: Record | Operation) -> dict[str, Any]:
-    if isinstance(record, Operation):
-        # The server refuses any other.
-        return {name: member for name, member in record.body.items() if (name, member) != ("op", "put")}
-    return {
-        "key": record.key,
-        "kind": record.kind,
-        # In base64, because JSON may have line breaks, and is to stay as it is.
-        "value_base64": None if record.value is None else base64.b64encode(record.value).decode(),
-        "content_type": record.content_type,
-        "expires_at": record.expires_at,
-        "meta": record.meta,
-    }

@@ -17,13 +17,15 @@ _USUAL = 5.0
 _ON_THE_WAY = 1.0
 
 
-def send(http: httpx.Client, request: httpx.Request, *, is_read: bool, within: float | None) -> httpx.Response:
+def send(
+    http: httpx.Client, request: httpx.Request, *, is_read: bool, within: float | None, auth: httpx.Auth | None = None
+) -> httpx.Response:
     """Sends a request, and with `within` repeats it for so many seconds where that is safe. Raises what the last attempt ended with.
 
     What has an ``Idempotency-Key`` is done once, however often it is sent.
     """
     if within is None:
-        return _once(http, request)
+        return _once(http, request, auth)
     end = time.monotonic() + within
     pause = _FIRST_PAUSE
     tells_time = True
@@ -38,7 +40,7 @@ def send(http: httpx.Client, request: httpx.Request, *, is_read: bool, within: f
             request.headers["kv-timeout"] = f"{max(round(left * 1000), 1)}ms"
         request.extensions["timeout"] = httpx.Timeout(left + _ON_THE_WAY, connect=min(left, 2.0)).as_dict()
         try:
-            return _once(http, request)
+            return _once(http, request, auth)
         except Error as error:
             if tells_time and _is_about_time(error):
                 # The cluster allows no call as much as is left: it will answer in time by itself.
@@ -57,18 +59,18 @@ def send(http: httpx.Client, request: httpx.Request, *, is_read: bool, within: f
         pause = min(pause * 2, _LONGEST_PAUSE)
 
 
-def stream(http: httpx.Client, request: httpx.Request) -> httpx.Response:
+def stream(http: httpx.Client, request: httpx.Request, auth: httpx.Auth | None = None) -> httpx.Response:
     """Sends a request once; the body of the answer comes as it is read. Who has read enough closes it."""
-    return _once(http, request, is_stream=True)
+    return _once(http, request, auth, is_stream=True)
 
 
-def _once(http: httpx.Client, request: httpx.Request, *, is_stream: bool = False) -> httpx.Response:
+def _once(http: httpx.Client, request: httpx.Request, auth: httpx.Auth | None, *, is_stream: bool = False) -> httpx.Response:
     try:
-        response = http.send(request, stream=is_stream)
+        response = http.send(request, stream=is_stream, auth=auth or httpx.USE_CLIENT_DEFAULT)
         if response.is_success:
             return response
         response.read()
-    except httpx.TransportError as cause:
+    except (httpx.TransportError, httpx.DecodingError) as cause:
         raise Unreachable(cause) from cause
     raise refusal(response)
 

@@ -52,6 +52,8 @@ class Record:
     meta: dict[str, str]
     #: In a change of a long list, which comes without its value: how many elements it has.
     count: int | None = None
+    #: The ``timestamp`` that decides between late writes; None if the record was never written with one.
+    timestamp: str | None = None
 
 
 @dataclass(frozen=True)

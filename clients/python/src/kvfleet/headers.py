@@ -1,0 +1,68 @@
+"""Headers that a proxy may change or drop: revisions in responses, and metadata in requests."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+
+import httpx
+
+from .errors import Unexpected
+
+#: A proxy that compresses a response makes its tag weak (nginx) or appends the coding (Apache, Caddy).
+_TAG = re.compile(r'(?:W/)?"([1-9][0-9]*)(?:-(?:gzip|zstd|br|deflate))?"')
+#: Entries that travel unchanged as a header of their own. nginx drops names with other characters.
+_PLAIN_NAME = re.compile(r"[a-z0-9-]+")
+_PLAIN_TEXT = re.compile(r"(?! )[^\x00-\x1f\x7f]*(?<! )")
+
+METADATA = "kv-metadata"
+
+
+def required(response: httpx.Response, name: str, form: str) -> str:
+    """Returns a header that matches the pattern `form`. Raises `Unexpected` otherwise."""
+    text: str = response.headers.get(name, "")
+    if not re.fullmatch(form, text):
+        raise _changed(response, name)
+    return text
+
+
+def record_revision(response: httpx.Response) -> int:
+    """Returns the revision in ``ETag``. The ``KV-Revision`` of a read is no substitute: it is the member's revision."""
+    tag = _TAG.fullmatch(response.headers.get("etag", ""))
+    if tag is None:
+        raise _changed(response, "ETag")
+    return int(tag[1])
+
+
+def stated_revision(response: httpx.Response) -> int:
+    """Returns the revision in ``KV-Revision``."""
+    return int(required(response, "KV-Revision", "[0-9]+"))
+
+
+def _changed(response: httpx.Response, name: str) -> Unexpected:
+    found = repr(response.headers[name][:60]) if name in response.headers else "missing"
+    return Unexpected(response.status_code, f"the header {name} is {found}; a proxy must pass it on unchanged")
+
+
+def metadata(meta: Mapping[str, str]) -> dict[str, str]:
+    """Returns the request headers for metadata: one for each entry, or ``KV-Metadata`` if an entry could be lost that way."""
+    if not all(isinstance(part, str) for entry in meta.items() for part in entry):
+        raise TypeError("the names and values of meta are str: convert other values with str()")
+    entries = {name.lower(): text for name, text in meta.items()}
+    if len(entries) < len(meta):
+        raise ValueError("two names of meta differ only in case: write names in lower case")
+    if all(_PLAIN_NAME.fullmatch(name) and _PLAIN_TEXT.fullmatch(text) for name, text in entries.items()):
+        return _single(entries)
+    return {METADATA: json.dumps(entries, ensure_ascii=False, separators=(",", ":")).replace("\x7f", "\\u007f")}
+
+
+def without_metadata_header(headers: Mapping[str, str]) -> dict[str, str]:
+    """Returns the same headers for a member that does not know ``KV-Metadata``."""
+    others = dict(headers)
+    entries = json.loads(others.pop(METADATA))
+    return others | _single(entries)
+
+
+def _single(entries: Mapping[str, str]) -> dict[str, str]:
+    return {f"kv-meta-{name}": text for name, text in entries.items()}

@@ -35,10 +35,10 @@ demo-local: ## three members without Kubernetes or root: write a key, kill the l
 	dev/cargo build --bin kvnode
 	@dev/demo-local
 test: ## script, unit, process and client tests; needs no root, Go or cluster
-	@dev/preflight rust python disk=10
+	@dev/preflight rust python nginx disk=10
 	@dev/steps test-scripts build-tests unit+test-clients
 test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
-	@dev/preflight rust python fuzz faults api cluster disk=25
+	@dev/preflight rust python nginx fuzz faults api cluster disk=25
 	@dev/steps cluster-downloads test fuzz
 	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
 	@dev/steps images test-image test-push test-install e2e
@@ -117,7 +117,8 @@ test-scale: fleet-programs ## the operator's memory, processor time, writes and 
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
 .PHONY: test-clients
-test-clients: ## what uses kvfleet from outside: both clients, REST, every example of docs/api.md, random requests
+test-clients: ## what uses kvfleet from outside: both clients, a generated one, REST, every example of docs/api.md, nginx, random requests
+	@dev/nginx > /dev/null
 	dev/cargo build --bin kvnode
 	$(TEST) --quiet --test conformance
 	clients/tests/run

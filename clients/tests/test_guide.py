@@ -129,14 +129,16 @@ curl b  # any text
 def ran(tmp_path_factory):
     """Every example with its exit status, its call (status, method, URL) and its answer; and the OpenAPI document."""
     directory = tmp_path_factory.mktemp("guide")
+    with members.alone(directory, "--dev") as member:
+        return run(member, directory)
+
+
+def run(member, directory):
     found = examples(GUIDE.read_text())
     script = SHELL + "".join(f"{example.command}\nkeep {number} $?\n" for number, example in enumerate(found))
-    with members.alone(directory, "--dev") as member:
-        environment = {"T": member.endpoint("demo"), "TOKEN": member.tokens["demo"], "PATH": "/usr/local/bin:/usr/bin:/bin"}
-        shell = subprocess.run(
-            ["bash", "-c", script], check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=300
-        )
-        document = httpx.get(f"{member.url}/api/v1/openapi.json").json()
+    environment = {"T": member.endpoint("demo"), "TOKEN": member.tokens["demo"], "PATH": "/usr/local/bin:/usr/bin:/bin"}
+    shell = subprocess.run(["bash", "-c", script], check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=300)
+    document = httpx.get(f"{member.url}/api/v1/openapi.json").json()
 
     def read(name: str) -> str:
         file = directory / name

@@ -49,6 +49,12 @@ def test_missing_root_is_named(checkout, need, remedy):
     assert any(remedy in error and "make test" in error for error in errors), errors
 
 
+def test_an_nginx_in_the_tool_cache_is_enough(checkout):
+    (checkout / "cache/nginx/bin").mkdir(parents=True)
+    (checkout / "cache/nginx/bin/nginx").symlink_to(shutil.which("true"))
+    assert preflight(checkout, "nginx", KIND_CACHE=str(checkout / "cache")) == (0, [])
+
+
 def test_a_disk_that_is_too_full_is_named(checkout):
     status, errors = preflight(checkout, "disk=1000000000")
     assert status == 1

@@ -29,11 +29,36 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// covers row 37
 #[test]
 fn the_rust_client_passes_every_scenario() {
+    play_all(Route::Direct);
+}
+
+#[test]
+fn the_rust_client_passes_every_scenario_behind_nginx() {
+    play_all(Route::Nginx);
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Route {
+    Direct,
+    /// Through the server of `nginx.conf` that normalizes paths.
+    Nginx,
+}
+
+fn play_all(route: Route) {
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
-    let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{}", std::process::id()));
+    let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     verdict::run(async {
-        let member = Member::start(&scenarios.join("tenants.yaml"), &directory)?;
+        // The member's five ports, then the two of nginx. Both tests run at once, so they search from different offsets.
+        let port = ports::free(7, route as u16 * 700)?;
+        let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
+        let _nginx = match route {
+            Route::Direct => None,
+            Route::Nginx => {
+                member.port = port + 6;
+                Some(start_nginx(&scenarios, &directory, port)?)
+            }
+        };
         let mut files: Vec<_> = fs::read_dir(&scenarios)?
             .map(|entry| entry.map(|entry| entry.path()))
             .collect::<Result<_, _>>()?;
@@ -55,6 +80,19 @@ fn the_rust_client_passes_every_scenario() {
     fs::remove_dir_all(&directory).unwrap();
 }
 
+fn start_nginx(scenarios: &Path, directory: &Path, member_port: u16) -> Result<Process> {
+    let found = Command::new(scenarios.join("../../dev/nginx")).output()?;
+    ensure!(found.status.success(), "{}", String::from_utf8_lossy(&found.stderr));
+    let mut config = fs::read_to_string(scenarios.join("nginx.conf"))?;
+    for (name, offset) in [("MEMBER_PORT", 0), ("DEFAULT_PORT", 5), ("REWRITING_PORT", 6)] {
+        config = config.replace(name, &(member_port + offset).to_string());
+    }
+    let file = directory.join("nginx.conf");
+    fs::write(&file, config)?;
+    let mut command = Command::new(String::from_utf8(found.stdout)?.trim());
+    Process::start(command.arg("-p").arg(directory).arg("-c").arg(file), &directory.join("nginx.log"))
+}
+
 /// A member alone, with tenants.
 struct Member {
     group: Group,
@@ -63,12 +101,11 @@ struct Member {
 }
 
 impl Member {
-    fn start(tenants: &Path, directory: &Path) -> Result<Self> {
+    fn start(tenants: &Path, directory: &Path, port: u16) -> Result<Self> {
         let program = Program::under_test()?.path;
         let tenants = fs::read_to_string(tenants)?;
         let (_, items) = tenants.split_once("tenants:\n").context("a list of tenants")?;
         let group = Group::new(&program, directory, items)?;
-        let port = ports::free(5, 0)?;
         let mut command = Command::new(program);
         command.args(group.arguments("a", &directory.join("data"), &format!("a=127.0.0.1:{}", port + 4)));
         command.arg("--disk-reserve=16Mi");
@@ -472,10 +509,7 @@ async fn import(client: &Client, with: &mut With) -> Result<Imported> {
         Some(other) => bail!("on_conflict: {other}"),
     });
     if let Some(exported) = with.take("exported") {
-        let mut export = client.export_records(With(exported).export());
-        while let Some(next) = export.next().await? {
-            import.add(next).await?;
-        }
+        import.copy(&mut client.export_records(With(exported).export())).await?;
     }
     import.add_all(with.operations("records")).await?;
     Ok(import.finish().await?)

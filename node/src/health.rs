@@ -4,7 +4,10 @@
 //! depends on peers, on the disk's contents or on Kubernetes: a process that can answer here is alive, and one that has met a storage
 //! failure ends by itself. Absent by design: every other path.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use arc_swap::ArcSwap;
 use axum::{
@@ -27,7 +30,11 @@ pub struct Health {
 enum Standing {
     Starting,
     /// Ready as the group says at that moment, or not, with its reason.
-    Open(Box<dyn Fn() -> Result<(), String> + Send + Sync>),
+    Open {
+        ready: Box<dyn Fn() -> Result<(), String> + Send + Sync>,
+        /// See [`Health::provisioned`].
+        provisioned: AtomicBool,
+    },
     /// Started and not ready, with the reason's code.
     Away(Code, String),
 }
@@ -44,7 +51,17 @@ impl Default for Health {
 impl Health {
     /// The data directory is open and every port listens; `ready` is asked at every `/readyz`.
     pub fn started(&self, ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) {
-        self.standing.store(Arc::new(Standing::Open(Box::new(ready))));
+        self.standing.store(Arc::new(Standing::Open {
+            ready: Box::new(ready),
+            provisioned: AtomicBool::new(false),
+        }));
+    }
+
+    /// The feature level has settled and the configured tenants are in force. A started member is not ready before this.
+    pub fn provisioned(&self) {
+        if let Standing::Open { provisioned, .. } = &**self.standing.load() {
+            provisioned.store(true, Ordering::Release);
+        }
     }
 
     /// The member goes away: it stays alive and started, and is not ready any more.
@@ -75,7 +92,11 @@ impl Health {
     fn readiness(&self) -> Result<(), Failure> {
         match &**self.standing.load() {
             Standing::Starting => Err(starting()),
-            Standing::Open(ready) => ready().map_err(|reason| Failure::new(Code::NoLeader, reason)),
+            Standing::Open { ready, provisioned } => {
+                ready().map_err(|reason| Failure::new(Code::NoLeader, reason))?;
+                let waiting = || Failure::new(Code::NoLeader, "the member waits for the group's feature level and for its tenants");
+                provisioned.load(Ordering::Acquire).then_some(()).ok_or_else(waiting)
+            }
             Standing::Away(code, reason) => Err(Failure::new(*code, reason)),
         }
     }
@@ -95,7 +116,7 @@ pub fn router(health: Health) -> Router {
 async fn started(State(health): State<Health>) -> Result<Response, Failure> {
     match &**health.standing.load() {
         Standing::Starting => Err(starting()),
-        Standing::Open(_) | Standing::Away(..) => Ok(ok()),
+        Standing::Open { .. } | Standing::Away(..) => Ok(ok()),
     }
 }
 
@@ -113,8 +134,6 @@ fn starting() -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
     use axum::{body::Body, http::Request};
     use hyper::service::Service;
     use hyper_util::service::TowerToHyperService;
@@ -147,6 +166,8 @@ mod tests {
         assert_eq!(status, 503);
         assert!(body.contains(r#""code":"no-leader""#), "{body}");
         led.store(true, Ordering::SeqCst);
+        assert_eq!(ask(&health, "/readyz").await.0, 503);
+        health.provisioned();
         assert_eq!(ask(&health, "/readyz").await, (200, "ok\n".to_owned()));
         assert_eq!(health.member_state(MemberState::Member), MemberState::Member);
 

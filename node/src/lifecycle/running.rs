@@ -6,14 +6,14 @@ use tokio::sync::watch;
 
 use super::{error::LifecycleError, open::Open, removed, signals::Signals};
 use crate::{
-    config::LogLevel,
+    config::{LogLevel, Mode},
     logging::Level,
     standalone::{provision, welcome::Welcome},
     state::Views,
 };
 
-/// How long a member that is tried out takes at most until every call works: a new group looks for settings first.
-const LEVELLED: Duration = Duration::from_secs(10);
+/// Longest wait for this member to apply the tenants that it has put.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How the state was left.
 pub(super) enum Left {
@@ -62,12 +62,17 @@ async fn follow_settings(views: &Views, level: &Level, configured: LogLevel) {
     }
 }
 
-/// Puts the tenants of the file in force and writes their tokens; then there is nothing left to do, and this never resolves.
+/// Waits for the feature level, puts the tenants of the file in force, writes their tokens and allows readiness. Never resolves.
 async fn provide(open: &Open<'_>) -> std::convert::Infallible {
-    let cluster = open.data_dir.identity().cluster;
-    let mut unfinished = Vec::new();
+    let (cluster, group) = (open.data_dir.identity().cluster, &open.member.group);
+    let may_have_operator = matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.members.is_empty());
+    if !may_have_operator {
+        group.expect_no_settings();
+    }
+    group.level_settled().await;
+    let (mut unfinished, mut revision, mut printed_token) = (Vec::new(), 0, None);
     for wanted in &open.duties.tenants {
-        let status = match provision::put(&open.member.group, wanted).await {
+        let status = match provision::put(group, wanted).await {
             Ok(status) => status,
             Err(error) => {
                 tracing::error!(
@@ -79,6 +84,7 @@ async fn provide(open: &Open<'_>) -> std::convert::Infallible {
             }
         };
         tracing::info!(tenant = status.name, revision = status.revision, "the tenant is in force");
+        revision = status.revision.max(revision);
         if status.config != wanted.config {
             unfinished.push(wanted);
         }
@@ -96,16 +102,18 @@ async fn provide(open: &Open<'_>) -> std::convert::Infallible {
                     );
                 }
             }
-            None => {
-                // Who has the line pastes it, and then others of its kind: all of them are to work by then.
-                let all = provision::put_all(&open.member.group, &open.member.views, wanted);
-                let _ = tokio::time::timeout(LEVELLED, all).await;
-                welcome(open, &token);
-            }
+            None => printed_token = Some(token),
         }
     }
+    // The leader has answered; a follower applies the entry later. A member that stays behind is not ready for that reason.
+    let _ = group.wait_revision(revision, tokio::time::Instant::now() + APPLY_TIMEOUT).await;
+    open.process.health.provisioned();
+    if let Some(token) = printed_token {
+        welcome(open, &token);
+    }
+    // The level is held below the one that knows all of their limits.
     for wanted in unfinished {
-        if let Err(error) = provision::put_all(&open.member.group, &open.member.views, wanted).await {
+        if let Err(error) = provision::put_all(group, &open.member.views, wanted).await {
             tracing::error!(
                 tenant = wanted.name,
                 error = &error as &dyn std::error::Error,

@@ -255,6 +255,21 @@ impl Group {
         self.parts.level.held_by.borrow().clone()
     }
 
+    /// Lets this member, when it leads, raise the feature level without waiting for an operator's first settings.
+    pub fn expect_no_settings(&self) {
+        self.parts.level.expect_no_settings();
+    }
+
+    /// Returns when the feature level is not about to rise: it is the newest that this member knows, it is held, or a timeout has passed.
+    pub async fn level_settled(&self) {
+        self.parts.level.settled().await;
+    }
+
+    /// The configured election timeout.
+    pub fn election_timeout(&self) -> std::time::Duration {
+        self.parts.core.settings.election_timeout
+    }
+
     /// That the log asks for a feature level above this program's, once it does. [`Group::failed`] returns then, too.
     pub fn too_new(&self) -> Option<StoreError> {
         self.parts.core.faults.too_new()

@@ -53,8 +53,8 @@ pub enum ProvisionError {
     },
 }
 
-/// Proposes this tenant until the group has answered; a configuration that is in force already changes nothing. A new group begins below the
-/// feature level that knows all limits: until then those are left at their defaults, see [`put_all`].
+/// Proposes this tenant until the group has answered; a configuration that is in force already changes nothing. A group may be held below the
+/// feature level that knows all limits: until it rises those are left at their defaults, see [`put_all`].
 ///
 /// # Errors
 /// When the group refuses it, or this member ends.

@@ -6,6 +6,7 @@ use kvfleet_node::storage::{Direction, FjallStores, KeyRange, Keyspace, Store};
 
 use crate::{
     cluster::Cluster,
+    http::{Tenant, get, is_ready},
     member::{Member, eventually},
 };
 
@@ -86,4 +87,31 @@ fn a_level_that_the_program_does_not_know_cannot_be_pretended() {
         let errors = member.errors();
         assert!(errors.contains("must be a feature level between 1 and 4"), "{errors}");
     }
+}
+
+#[test]
+fn a_new_cluster_serves_every_call_once_it_is_ready() {
+    let cluster = Cluster::start();
+    let small = Tenant::of(cluster.home(), "small");
+    for number in 0..3 {
+        let port = cluster.port(number, 0);
+        let added = cluster.acme.ask(port, "POST", "counters/n", &[], br#"{"add":1}"#);
+        assert_eq!(added.expect("a response").status, 200);
+        let usage = small.ask(port, "GET", "usage", &[], b"").expect("a response").json();
+        assert_eq!(usage["limits"]["rateLimit"]["requestsPerSecond"], 5, "{usage}");
+    }
+}
+
+#[test]
+fn a_dev_member_is_ready_only_when_its_setup_is_complete() {
+    let logs = tempfile::tempdir().expect("a directory");
+    let mut member = Member::dev(logs.path(), "dev", &["--log-level", "info"]);
+    let (health, metrics) = (member.logged("health"), member.logged("metrics"));
+    let revision = || get(metrics, "/metrics").figure("kvfleet_revision");
+    eventually("readiness", || is_ready(health).then_some(()));
+    let at_readiness = revision();
+    let (port, demo) = member.demo();
+    assert_eq!(revision(), at_readiness, "the tenant was configured after readiness");
+    let added = demo.ask(port, "POST", "counters/n", &[], br#"{"add":1}"#);
+    assert_eq!(added.expect("a response").status, 200);
 }

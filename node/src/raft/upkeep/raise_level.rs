@@ -5,7 +5,13 @@
 //! Every member, learners too, is asked right before the level is raised. What one said earlier does not count: its program may have been
 //! rolled back since, and a member above whose level the group goes cannot go on. So a member that does not answer holds the level.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::future::join_all;
 use kvfleet_api::admin::MemberAddress;
@@ -32,6 +38,10 @@ const SETTINGS: Duration = Duration::from_millis(50);
 const ANSWER: Duration = Duration::from_secs(2);
 /// How long the entry may take. Meanwhile no member is taken in.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Longest wait of a starting member for the level, once it knows a leader. A member that is down may hold the level indefinitely.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Interval at which a starting member checks whether the level is held.
+const HOLD_POLL: Duration = Duration::from_millis(250);
 
 impl From<Supported> for Levels {
     fn from(Supported { highest, holds }: Supported) -> Self {
@@ -78,6 +88,8 @@ pub(crate) struct LevelRaiser {
     changes: Arc<Changes>,
     /// On the leader: who or what holds the level.
     pub(crate) held_by: watch::Sender<Vec<String>>,
+    /// Whether an operator may be about to put the first settings.
+    expects_settings: AtomicBool,
 }
 
 impl LevelRaiser {
@@ -86,7 +98,49 @@ impl LevelRaiser {
             core,
             changes,
             held_by: watch::Sender::default(),
+            expects_settings: AtomicBool::new(true),
         }
+    }
+
+    pub(crate) fn expect_no_settings(&self) {
+        self.expects_settings.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns when this member has applied the newest level that it knows, when the level is held, or after [`SETTLE_TIMEOUT`].
+    pub(crate) async fn settled(&self) {
+        let (mut applied, mut leadership) = (self.core.views.subscribe(), self.core.leadership.subscribe());
+        let reached = async { while self.level() < self.core.faults.known && applied.changed().await.is_ok() {} };
+        let held = async {
+            while !self.is_held().await {
+                tokio::time::sleep(HOLD_POLL).await;
+            }
+        };
+        let timeout = async {
+            // The sender lives in the core.
+            let _ = leadership.wait_for(|now| now.leader.is_some()).await;
+            tokio::time::sleep(SETTLE_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            () = reached => {}
+            () = held => {}
+            () = timeout => tracing::warn!(level = %self.level(), "the feature level has not risen in time; serving without the newer calls"),
+        }
+    }
+
+    fn level(&self) -> Level {
+        self.core.views.peek().level()
+    }
+
+    /// Whether the settings or a reachable member hold the level. Followers ask too: the leader does not tell them.
+    async fn is_held(&self) -> bool {
+        if self.core.views.peek().settings().hold_level {
+            return true;
+        }
+        let Some((_, members)) = self.settled_members() else { return false };
+        let asked = join_all(members.into_iter().map(|member| self.ask_levels(member))).await;
+        let next = self.level().next();
+        asked.iter().any(|asked| asked.levels.is_some() && asked.objection(next).is_some())
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
@@ -125,7 +179,7 @@ impl LevelRaiser {
     }
 
     async fn settings_are_there(&self) {
-        while self.core.views.peek().settings_status().revision == 0 {
+        while self.expects_settings.load(Ordering::Relaxed) && self.core.views.peek().settings_status().revision == 0 {
             tokio::time::sleep(SETTINGS).await;
         }
     }

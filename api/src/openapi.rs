@@ -258,7 +258,7 @@ fn example(schema: &str) -> Value {
         "Changes" => json!({
             "changes": [{"type": "put", "key": "orders/17", "revision": 42, "time": "2026-11-21T12:00:01Z", "item": item}], "revision": 42,
         }),
-        "Imported" => json!({"imported": 998, "skipped": 2, "revision": 1041}),
+        "Imported" => json!({"imported": 998, "skipped": 2, "revision": 1041, "end_seen": true}),
         "Keys" => json!({"keys": ["orders/17", "orders/18"]}),
         "Operation" => json!({"key": "orders/18", "value": {"state": "new"}, "ttl": "1h"}),
         "Add" => json!({"add": 1, "max": 100}),
@@ -343,15 +343,22 @@ fn schemas() -> Value {
             "left": {"type": "array", "items": text(), "description": "Of many keys: those that the page had no room for."},
             "revision": number(),
         })),
-        "Change": object(&["type", "revision", "time"], json!({
+        "Change": object(&["type", "time"], json!({
             "type": {"type": "string", "enum": ["put", "delete", "expire", "evict", "bookmark", "end"]},
             "key": text(), "revision": number(), "time": {"type": "string", "format": "date-time"}, "item": reference("Item"),
             "problem": reference("Problem"),
+            "initial": {
+                "type": "boolean",
+                "description": "Streams only: the initial records are not complete, so there is no revision to resume from. Such an end has no revision.",
+            },
         })),
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),
         "Count": object(&["count", "revision"], json!({"count": number(), "cursor": text(), "revision": number()})),
         "Listing": {"oneOf": [reference("Page"), reference("Count")]},
-        "Imported": object(&["imported", "skipped"], json!({"imported": number(), "skipped": number(), "revision": number()})),
+        "Imported": object(&["imported", "skipped"], json!({
+            "imported": number(), "skipped": number(), "revision": number(),
+            "end_seen": {"type": "boolean", "description": "Whether the last line was the end line of an export, with a matching count."},
+        })),
         "Keys": strict(&["keys"], json!({
             "keys": {"type": "array", "maxItems": BATCH_OPERATIONS, "items": {"type": "string", "minLength": 1}},
         })),

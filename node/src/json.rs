@@ -1,19 +1,29 @@
 //! JSON bodies, read strictly: an unknown member, a wrong type and a missing member are refused with a pointer to their place.
 
+mod encoding;
+mod interoperable;
+mod line;
 mod object;
 
+pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
+pub(crate) use interoperable::is_interoperable;
 use kvfleet_api::Code;
+pub(crate) use line::{OneLine, embeds_verbatim};
 pub(crate) use object::{Object, Objects};
 use serde::Deserialize;
 use serde_path_to_error::{Path, Segment};
 
 use crate::problem::Failure;
 
-/// The body as a `T`, which may borrow from it.
+/// The body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
 pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let refuse = |message: String, pointer: String| {
-        Failure::new(Code::InvalidBody, format!("the body is not what this call takes: {message}")).pointer(pointer)
+        let failure = match std::str::from_utf8(body) {
+            Ok(_) => Failure::new(Code::InvalidBody, format!("the body is not what this call takes: {message}")),
+            Err(error) => encoding::not_utf8(error.valid_up_to()),
+        };
+        failure.pointer(pointer)
     };
     let value = serde_path_to_error::deserialize(Objects(&mut deserializer))
         .map_err(|error| refuse(error.inner().to_string(), pointer(error.path())))?;

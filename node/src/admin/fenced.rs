@@ -7,7 +7,7 @@ use super::{failure, member::Member};
 use crate::{data_dir::remember_fenced, json, problem::Failure};
 
 pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
-    let Fenced { fenced } = json::parse(&body)?;
+    let Fenced { fenced } = json::parse(&json::to_utf8(body)?)?;
     // In force before it is stored: a bad disk is a reason to fence a member.
     member.group.set_fenced(fenced);
     tracing::info!(fenced, "the member's fence was changed");

@@ -16,7 +16,7 @@ pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Res
         cluster_id,
         bootstrap,
         members,
-    } = json::parse(&body)?;
+    } = json::parse(&json::to_utf8(body)?)?;
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, detail).pointer(pointer));
     if cluster_id.parse() != Ok(member.identity.cluster) {
         let detail = format!("this member belongs to cluster {}, not {cluster_id}", member.identity.cluster);

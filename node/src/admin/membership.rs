@@ -86,7 +86,7 @@ fn parse(id: &str) -> Result<u64, Failure> {
 }
 
 fn new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
-    let NewMember { id, name, peer } = json::parse(body)?;
+    let NewMember { id, name, peer } = json::parse(&json::to_utf8(body.clone())?)?;
     let refuse = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, detail).pointer(pointer));
     if id == 0 {
         return refuse("/id", "no member has the id 0; GET /admin/members of the new member tells its own");

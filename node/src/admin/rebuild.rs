@@ -17,7 +17,7 @@ pub(super) async fn order(State(member): State<Member>, body: Bytes) -> Result<S
         cluster_id,
         survivor,
         term,
-    } = json::parse(&body)?;
+    } = json::parse(&json::to_utf8(body)?)?;
     if !(1..HIGHEST_TERM).contains(&term) || !term.is_multiple_of(Rebuild::TERM_STEP) {
         let detail = "term must be the next multiple of 1000000000 above the term in GET /admin/members";
         return Err(Failure::new(Code::InvalidBody, detail).pointer("/term"));

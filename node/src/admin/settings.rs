@@ -20,7 +20,7 @@ pub(super) async fn read(State(member): State<Member>) -> Result<Json<SettingsSt
 }
 
 pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<Json<SettingsStatus>, Failure> {
-    let settings: Settings = json::parse(&body)?;
+    let settings: Settings = json::parse(&json::to_utf8(body)?)?;
     check(&settings)?;
     match member.group.propose(Command::PutSettings(settings), member.deadline()).await? {
         Response::Settings(status) => Ok(Json(*status)),

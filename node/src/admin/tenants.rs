@@ -35,7 +35,7 @@ pub(super) async fn read(State(member): State<Member>, Path(name): Path<String>)
 }
 
 pub(super) async fn put(State(member): State<Member>, Path(name): Path<String>, body: Bytes) -> Result<Json<TenantStatus>, Failure> {
-    let config: TenantConfig = json::parse(&body)?;
+    let config: TenantConfig = json::parse(&json::to_utf8(body)?)?;
     check(&name, &config)?;
     match member.group.propose(Command::PutTenant { name, config }, member.deadline()).await? {
         Response::Tenant(status) => Ok(Json(*status)),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::{
     http::time,
+    json::{self, OneLine},
     state::{Kind, Listed, Record},
 };
 
@@ -52,19 +53,26 @@ pub(in crate::http) enum Part {
     Key,
     /// All but the value.
     Unvalued,
-    /// All of it, without a line break.
+    /// All of it on one line, such that an import restores the value byte for byte.
     Line,
 }
 
 /// The bytes of an envelope.
 pub(in crate::http) fn length(key: &str, record: &Record, now_ms: u64, part: Part) -> u64 {
-    let mut length = Length(0);
-    write(&mut length, key, record, now_ms, part);
-    length.0
+    Length::of(|length| write(length, key, record, now_ms, part))
 }
 
 /// Counts what is written.
-struct Length(u64);
+pub(super) struct Length(u64);
+
+impl Length {
+    /// The number of bytes that `write` produces.
+    pub(super) fn of(write: impl FnOnce(&mut Length)) -> u64 {
+        let mut length = Length(0);
+        write(&mut length);
+        length.0
+    }
+}
 
 impl Write for Length {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -79,15 +87,19 @@ impl Write for Length {
 
 /// Appends an envelope to what is in memory: writing there does not fail.
 pub(in crate::http) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, part: Part) {
+    match part {
+        Part::Line => envelope(&mut OneLine(json), key, record, now_ms, part),
+        _ => envelope(json, key, record, now_ms, part),
+    }
+}
+
+fn envelope(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, part: Part) {
     raw(json, b"{\"key\":");
     text(json, key);
     member(json, "kind");
     text(json, record.kind.as_str());
     match part {
-        // JSON is kept as it was sent, also with line breaks between its parts.
-        Part::Line if record.kind == Kind::Json && record.value.iter().any(|byte| matches!(byte, b'\n' | b'\r')) => {
-            base64(json, &record.value)
-        }
+        Part::Line if must_stay_verbatim(record) && !json::embeds_verbatim(&record.value) => base64(json, &record.value),
         Part::Whole | Part::Line => value(json, record),
         Part::List { count } => {
             member(json, "count");
@@ -137,8 +149,16 @@ pub(in crate::http) fn write(json: &mut impl Write, key: &str, record: &Record, 
     raw(json, b"}");
 }
 
+/// Whether an import needs the text of the value as it is stored. JSON is stored as sent. A list is normalised, but escapes can triple its
+/// text, and only 64 KiB of that are accepted for every tenant.
+fn must_stay_verbatim(record: &Record) -> bool {
+    record.kind == Kind::Json || (record.kind == Kind::List && record.value.len() > 16 << 10)
+}
+
 fn value(json: &mut impl Write, record: &Record) {
     match (record.kind, std::str::from_utf8(&record.value)) {
+        // One such value would make the whole page unreadable.
+        (Kind::Json, Ok(json_value)) if !json::is_interoperable(json_value) => base64(json, &record.value),
         (Kind::Json | Kind::List, Ok(json_value)) => {
             member(json, "value");
             raw(json, json_value.as_bytes());

@@ -67,7 +67,7 @@ fn of_moment(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
 }
 
 /// Whether a record of an export has expired since. A number is no export's: one that has passed is a mistake, seconds for milliseconds.
-pub(super) fn has_passed(expires_at: &str, now_ms: u64) -> bool {
+pub(in crate::http) fn has_passed(expires_at: &str, now_ms: u64) -> bool {
     let is_number = expires_at.bytes().all(|byte| byte.is_ascii_digit());
     let moment = time::from_text(expires_at).filter(|moment| *moment > now_ms || !is_number);
     moment.is_some_and(|moment| moment < now_ms.saturating_add(bounds::TTL_MIN_MS))

@@ -16,7 +16,7 @@ use super::{
     kind::{self, Declared},
     lines::Lines,
     metadata,
-    operations::{List, Sent, SentChange, SentCheck, SentRecord, Sum},
+    operations::{List, Sent, SentChange, SentCheck, Sum, import_line::SentRecord},
     patch::{Patch, Step},
     prefer::Returned,
     query::Query,
@@ -259,13 +259,18 @@ fn lines(bytes: &[u8]) {
         .chunks(usize::from(*part) + 1)
         .map(|part| Ok::<_, std::io::Error>(Bytes::copy_from_slice(part)))
         .collect();
+    let mut whole = json::Transcoder::default();
+    let (Ok(start), Ok(end)) = (whole.push(bytes), whole.finish()) else {
+        return;
+    };
+    let text = [start.as_ref(), end.as_slice()].concat();
     let mut upload = Upload::new(Body::from_stream(futures::stream::iter(parts)), &HeaderMap::new());
     let (memory, waiting) = (Shares::new(1 << 30), Shares::new(10));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
         let mut lines = Lines::new(&mut upload, Memory::new(&memory, &waiting, TenantId(1)), LONGEST).unwrap();
-        let mut wanted = bytes.split(|byte| *byte == b'\n').peekable();
-        while let Ok(line) = lines.next(|| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
+        let mut wanted = text.split(|byte| *byte == b'\n').peekable();
+        while let Ok(line) = lines.next(|_| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
             let next = wanted.next();
             let Some(line) = line else {
                 assert!(next.is_none_or(<[u8]>::is_empty) && wanted.peek().is_none(), "lines are left out");

@@ -8,7 +8,7 @@ use super::{
     coding::Coding,
     decoder::Decoder,
 };
-use crate::{app::Memory, problem::Failure, shares::Share};
+use crate::{app::Memory, json::Transcoder, problem::Failure, shares::Share};
 
 /// How long a body may take to come: its next part as any other, all of it as long as a large tenant's takes.
 const PATIENCE: Patience = Patience {
@@ -23,6 +23,7 @@ pub(in crate::http) struct Lines<'u> {
     /// The longest line.
     limit: usize,
     decoder: Option<Decoder>,
+    transcoder: Transcoder,
     end: Instant,
     /// What has come and is not decoded.
     coded: Bytes,
@@ -48,6 +49,7 @@ impl<'u> Lines<'u> {
             memory,
             limit: usize::try_from(limit).unwrap_or(usize::MAX),
             decoder: coding.map(Decoder::new).transpose()?,
+            transcoder: Transcoder::default(),
             end: Instant::now() + PATIENCE.whole,
             coded: Bytes::new(),
             buffer: BytesMut::new(),
@@ -69,11 +71,11 @@ impl<'u> Lines<'u> {
         std::mem::take(&mut self.came)
     }
 
-    /// The next line without its end; none behind the last one.
+    /// The next line as UTF-8, without its end; none behind the last one.
     ///
     /// # Errors
-    /// `too_long` for a line that is; those of [`Upload::read`].
-    pub(in crate::http) async fn next(&mut self, too_long: impl Fn() -> Failure) -> Result<Option<Bytes>, Failure> {
+    /// `too_long`, given the start of the line; those of [`Upload::read`] and of [`Transcoder`].
+    pub(in crate::http) async fn next(&mut self, too_long: impl Fn(&[u8]) -> Failure) -> Result<Option<Bytes>, Failure> {
         loop {
             let rest = self.buffer.get(self.searched..).unwrap_or_default();
             if let Some(at) = rest.iter().position(|byte| *byte == b'\n') {
@@ -84,7 +86,7 @@ impl<'u> Lines<'u> {
             }
             self.searched = self.buffer.len();
             if self.searched > self.limit {
-                return Err(too_long());
+                return Err(too_long(&self.buffer));
             }
             if self.is_over {
                 let last = self.buffer.split().freeze();
@@ -93,6 +95,12 @@ impl<'u> Lines<'u> {
             }
             self.more().await?;
         }
+    }
+
+    /// The text after the last line: at least `bytes` of it, unless the body ends or fails first.
+    pub(in crate::http) async fn peek(&mut self, bytes: usize) -> &[u8] {
+        while self.buffer.len() < bytes && !self.is_over && self.more().await.is_ok() {}
+        &self.buffer
     }
 
     /// Takes what comes next into the buffer.
@@ -113,6 +121,7 @@ impl<'u> Lines<'u> {
             None => {
                 self.is_over = true;
                 self.decoder.as_ref().map_or(Ok(()), Decoder::finish)?;
+                self.buffer.extend_from_slice(&self.transcoder.finish()?);
             }
         }
         Ok(())
@@ -120,10 +129,11 @@ impl<'u> Lines<'u> {
 
     async fn take(&mut self, part: &[u8]) -> Result<(), Failure> {
         self.came += part.len() as u64;
+        let part = self.transcoder.push(part)?;
         // The lines that were handed out are in the same memory until they are let go, so twice as much is counted.
         let needed = 2 * (self.buffer.len() + part.len()) as u64 + Coding::Zstd.memory(0);
         self.memory.hold(&mut self.share, needed).await?;
-        self.buffer.extend_from_slice(part);
+        self.buffer.extend_from_slice(&part);
         Ok(())
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! A value goes from the body into the operation as it stands there: a JSON value is never parsed, so its numbers stay what they are.
 
+pub(in crate::http) mod import_line;
+
 use std::{collections::BTreeMap, fmt, marker::PhantomData};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -383,81 +385,6 @@ pub(in crate::http) fn check_key(key: &str, at: &str) -> Result<(), Failure> {
         return Err(Failure::new(Code::InvalidKey, detail).pointer(format!("{at}/key")));
     }
     Ok(())
-}
-
-/// A line of an import: an envelope, as an export has it. What says how the record came to be is passed over.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[allow(dead_code, reason = "members that an export has, and that an import does not need")]
-pub(in crate::http) struct SentRecord<'b> {
-    #[serde(borrow, default)]
-    key: std::borrow::Cow<'b, str>,
-    #[serde(borrow, default, deserialize_with = "there")]
-    value: Option<&'b RawValue>,
-    value_base64: Option<String>,
-    kind: Option<std::borrow::Cow<'b, str>>,
-    content_type: Option<String>,
-    #[serde(default, deserialize_with = "texts")]
-    meta: Option<BTreeMap<String, String>>,
-    #[serde(borrow, default, deserialize_with = "there")]
-    ttl: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
-    expires_at: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
-    timestamp: Option<&'b RawValue>,
-    revision: Option<u64>,
-    create_revision: Option<u64>,
-    created_at: Option<IgnoredAny>,
-    updated_at: Option<IgnoredAny>,
-    ttl_seconds: Option<IgnoredAny>,
-    /// Of the last line of an export.
-    end: Option<bool>,
-    count: Option<u64>,
-    start_after: Option<IgnoredAny>,
-    problem: Option<IgnoredAny>,
-}
-
-impl SentRecord<'_> {
-    /// Whether it is the last line of an export, and no record.
-    ///
-    /// # Errors
-    /// When it says that the export broke off.
-    pub(in crate::http) fn is_end(&self) -> Result<bool, Failure> {
-        match self.end {
-            Some(false) => Err(invalid(
-                "",
-                "here the export broke off; export the rest (start_after), and import that, too",
-            )),
-            end => Ok(end.is_some()),
-        }
-    }
-
-    /// What writes it; none when its time is over.
-    pub(in crate::http) fn operation(self, line: &Bytes, now_ms: u64) -> Result<Option<Operation>, Failure> {
-        if self.expires_at.is_some_and(|moment| expiry::has_passed(&plain(moment), now_ms)) {
-            return Ok(None);
-        }
-        let sent = Sent {
-            op: Some(Verb::Put),
-            key: self.key,
-            value: self.value,
-            value_base64: self.value_base64,
-            kind: self.kind,
-            content_type: self.content_type,
-            meta: self.meta,
-            ttl: self.ttl,
-            expires_at: self.expires_at,
-            r#if: None,
-            add: None,
-            min: None,
-            max: None,
-            values: None,
-            count: None,
-            end: None,
-            timestamp: self.timestamp,
-        };
-        sent.operation(line, "", now_ms).map(Some)
-    }
 }
 
 /// What a `POST` to a list says.

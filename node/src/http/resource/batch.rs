@@ -157,6 +157,7 @@ async fn write(
         .upload
         .read(longest, Some(memory), || batch_too_large("bytes in its body", longest))
         .await?;
+    let value = json::to_utf8(value)?;
     let asked = parse(&value, call.port.app.now_ms(), limits.max_batch_operations)?;
     let has_other = asked.otherwise.is_some();
     let (operations, todo): (Vec<_>, Vec<_>) = asked.operations.into_iter().unzip();

@@ -41,6 +41,7 @@ pub(in crate::http) async fn create(call: &mut Call, tenant: String) -> Result<R
     let memory = call.port.app.memory(&admission);
     let most = limit.saturating_mul(LONGER).saturating_add(MORE);
     let Received { value: body, share } = call.upload.read(most, Some(memory), || value_too_large(limit)).await?;
+    let body = json::to_utf8(body)?;
     let sent: Sent<'_> = json::parse(&body)?;
     let operation = sent.only(operations::Verb::Create)?.operation(&body, "", call.port.app.now_ms())?;
     if said.is_some() && operation.is_timed() {

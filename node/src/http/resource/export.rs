@@ -1,7 +1,7 @@
 //! `GET /export`: all records of a tenant, one to a line, each as `POST /import` takes it. In: which keys. Out: a body that is made as its
 //! client reads. Its last line says that it is whole, and from which revision on `/changes` has what came meanwhile.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, io::Write, sync::Arc, time::Duration};
 
 use axum::{
     body::Body,
@@ -27,14 +27,14 @@ use crate::{
             headers,
         },
     },
+    json::OneLine,
     problem::Failure,
     rates::Way,
     shares::Share,
     state::{Collect, Header, Reached, Record, ScanRange},
 };
 
-/// As of every body of lines.
-pub(super) const LINES: &str = "application/x-ndjson";
+const LINES: &str = "application/x-ndjson";
 
 /// What is read and written at once.
 const PIECE: PageLimits = PageLimits {
@@ -63,6 +63,7 @@ pub(in crate::http) async fn export(call: &mut Call, tenant: String) -> Result<R
         trace_id: call.trace.id().to_owned(),
         principal,
         tenant,
+        start_after: range.start_after.clone(),
         range: Some(range),
         reading,
         revision: 0,
@@ -93,6 +94,8 @@ struct Export {
     trace_id: String,
     principal: Principal,
     tenant: String,
+    /// From the query. The end line repeats it, which tells an import that the export continues another.
+    start_after: Option<String>,
     /// What is left; none when the last line was written.
     range: Option<ScanRange>,
     reading: Reading,
@@ -150,7 +153,11 @@ impl Export {
                 ..range
             }),
             _ => {
-                lines.extend_from_slice(&line(&json!({"end": true, "count": self.count, "revision": self.revision})));
+                let (count, revision) = (self.count, self.revision);
+                lines.extend_from_slice(&line(&match &self.start_after {
+                    None => json!({"end": true, "count": count, "revision": revision}),
+                    Some(key) => json!({"end": true, "count": count, "revision": revision, "start_after": key}),
+                }));
                 None
             }
         };
@@ -159,7 +166,11 @@ impl Export {
 }
 
 fn line(value: &serde_json::Value) -> Vec<u8> {
-    format!("{value}\n").into_bytes()
+    let mut line = Vec::new();
+    // Writing to memory does not fail.
+    let _ = OneLine(&mut line).write_all(value.to_string().as_bytes());
+    line.push(b'\n');
+    line
 }
 
 /// Records as they are read.

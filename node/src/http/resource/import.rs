@@ -2,21 +2,22 @@
 //! how many were written. Up to 500 lines are one write: it is done whole or not at all, and the answer says how far the import came. Each such part
 //! costs its tenant a request, whether or not anything is written: else a few compressed bytes would be work without end.
 
+mod format;
+
 use axum::response::Response;
 use bytes::Bytes;
 use kvfleet_api::Code;
 use serde::Serialize;
 
-use super::export::LINES;
 use crate::{
-    app::{self, Action, Keys, Outcome, Pace, Verb, value_too_large},
+    app::{self, Action, App, Keys, Outcome, Pace, Verb, value_too_large},
     http::{
         reply::body,
-        request::{call::Call, headers, kind, lines::Lines, operations::SentRecord, refuse},
+        request::{call::Call, expiry, headers, lines::Lines, operations::import_line::SentRecord, refuse},
     },
     json,
     problem::Failure,
-    state::{Operation, Part, Refusal, TenantId, Write},
+    state::{Answer, Operation, Part, Refusal, TenantId, Write, list_text_limit},
 };
 
 /// Lines of one part.
@@ -47,6 +48,19 @@ struct Imported {
     /// The last revision that was taken.
     #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
+    /// Whether the last line is the end line of an export, with a matching count.
+    end_seen: bool,
+    /// Records read since the last end line.
+    #[serde(skip)]
+    since_end: u64,
+}
+
+/// A record that has been read and not yet written.
+struct Pending {
+    /// Line number, from 1.
+    line: u64,
+    expires_at: Option<String>,
+    operation: Operation,
 }
 
 /// Records that wait to be written together.
@@ -54,9 +68,7 @@ struct Imported {
 struct Waiting {
     /// Lines that have come for this part, with and without a record.
     came: u64,
-    /// The line of each, from 1 on.
-    lines: Vec<u64>,
-    operations: Vec<Operation>,
+    records: Vec<Pending>,
     /// Of those lines.
     bytes: u64,
 }
@@ -72,26 +84,35 @@ pub(in crate::http) async fn import(call: &mut Call, tenant: String) -> Result<R
     };
     query.finish()?;
     headers::check(call.headers(), &[], &[])?;
-    kind::check_media(call.headers(), LINES)?;
+    format::check_media_type(call.headers())?;
     let deadline = call.deadline()?;
     let action = Action::new(&tenant, Verb::Put, Keys::None, 0);
     let admission = call.port.app.admit(&principal, action, deadline).await?;
-    let limit = admission.tenant().config.limits.max_value_size;
+    let limits = &admission.tenant().config.limits;
+    let limit = limits.max_value_size;
+    // A list is charged less than its text, which an export may have in base64.
+    let longest_value = limit.saturating_mul(LONGER).max(2 * list_text_limit(limits));
     let port = std::sync::Arc::clone(&call.port);
     let memory = port.app.memory_of(admission.tenant().id);
-    let mut lines = Lines::new(&mut call.upload, memory, limit.saturating_mul(LONGER).saturating_add(MORE))?;
+    let mut lines = Lines::new(&mut call.upload, memory, longest_value.saturating_add(MORE))?;
     let mut pace = Pace::new(&port.app, &principal, action, lines.end());
     let (mut done, mut waiting, mut number, mut blank) = (Imported::default(), Waiting::default(), 0, 0);
     loop {
-        let next = lines.next(|| value_too_large(limit)).await;
+        let next = lines
+            .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
+            .await;
         pace.bytes(lines.came());
         let next = next.map_err(|failure| told(failure, number + 1, &done))?;
         let is_over = next.is_none();
-        if let Some(line) = next {
+        // Each of several concatenated files may start with a byte order mark.
+        if let Some(line) = next.map(json::strip_bom) {
             number += 1;
             blank = if line.iter().all(u8::is_ascii_whitespace) { blank + 1 } else { 0 };
             let read = match blank {
-                0 => waiting.read(number, &line, port.app.now_ms(), conflict, &mut done),
+                0 => match json::parse(&line) {
+                    Ok(sent) => waiting.read((number, &line), sent, port.app.now_ms(), conflict, &mut done),
+                    Err(failure) => Err(Box::pin(format::explain(&line, &mut lines)).await.unwrap_or(failure)),
+                },
                 1..=BLANK => Ok(()),
                 _ => Err(too_blank()),
             };
@@ -99,9 +120,11 @@ pub(in crate::http) async fn import(call: &mut Call, tenant: String) -> Result<R
             waiting.came += 1;
             waiting.bytes += line.len() as u64;
         }
-        if waiting.is_full() || is_over && !waiting.operations.is_empty() {
+        if waiting.is_full() || is_over && !waiting.records.is_empty() {
             pace.turn().await.map_err(|failure| told(failure, number, &done))?;
-            waiting.write(&mut pace, principal.claimed(), conflict, &mut done).await?;
+            waiting
+                .write(&port.app, &mut pace, principal.claimed(), conflict, &mut done)
+                .await?;
             waiting = Waiting::default();
         }
         if is_over {
@@ -112,19 +135,31 @@ pub(in crate::http) async fn import(call: &mut Call, tenant: String) -> Result<R
 
 impl Waiting {
     /// Takes what a line says.
-    fn read(&mut self, number: u64, line: &Bytes, now_ms: u64, conflict: Conflict, done: &mut Imported) -> Result<(), Failure> {
-        let sent: SentRecord<'_> = json::parse(line)?;
-        if sent.is_end()? {
-            return Ok(());
+    fn read(
+        &mut self,
+        (number, line): (u64, &Bytes),
+        sent: SentRecord<'_>,
+        now_ms: u64,
+        conflict: Conflict,
+        done: &mut Imported,
+    ) -> Result<(), Failure> {
+        done.end_seen = sent.is_end()?;
+        if done.end_seen {
+            return sent.check_count(std::mem::take(&mut done.since_end));
         }
+        done.since_end += 1;
+        let expires_at = sent.expires_at();
         let Some(operation) = sent.operation(line, now_ms)? else {
             done.skipped += 1;
             return Ok(());
         };
-        self.lines.push(number);
-        self.operations.push(match conflict {
-            Conflict::Overwrite => operation,
-            Conflict::Skip | Conflict::Fail => operation.where_absent(),
+        self.records.push(Pending {
+            line: number,
+            expires_at,
+            operation: match conflict {
+                Conflict::Overwrite => operation,
+                Conflict::Skip | Conflict::Fail => operation.where_absent(),
+            },
         });
         Ok(())
     }
@@ -133,52 +168,72 @@ impl Waiting {
         self.came >= LINES_AT_ONCE || self.bytes >= BYTES_AT_ONCE
     }
 
-    /// Writes all of them.
-    async fn write(self, pace: &mut Pace<'_>, tenant: TenantId, conflict: Conflict, done: &mut Imported) -> Result<(), Failure> {
-        if self.operations.is_empty() {
-            return Ok(());
+    /// Writes all records that have not expired meanwhile. Each repetition has at least one record less.
+    async fn write(
+        mut self,
+        app: &App,
+        pace: &mut Pace<'_>,
+        tenant: TenantId,
+        conflict: Conflict,
+        done: &mut Imported,
+    ) -> Result<(), Failure> {
+        while let Some(first) = self.records.first().map(|record| record.line) {
+            let outcome = pace.write(self.command(tenant, conflict)).await;
+            let (part, refusal) = match outcome.map_err(|failure| told(failure, first, done))? {
+                Outcome::Done { answers, .. } => return self.count(answers, done),
+                Outcome::Refused { part, refusal } => (part, refusal),
+            };
+            let position = if let Part::Operation(position) = part {
+                position as usize
+            } else {
+                0
+            };
+            let line = self.records.get(position).map_or(first, |record| record.line);
+            if refusal != Refusal::TtlTooShort {
+                return Err(told(why(refusal), line, done));
+            }
+            pace.turn().await.map_err(|failure| told(failure, line, done))?;
+            let (before, now_ms) = (self.records.len(), app.now_ms());
+            let has_expired = |record: &Pending| record.expires_at.as_ref().is_some_and(|moment| expiry::has_passed(moment, now_ms));
+            self.records.retain(|record| record.line != line && !has_expired(record));
+            done.skipped += (before - self.records.len()) as u64;
         }
-        let first = self.lines.first().copied().unwrap_or_default();
+        Ok(())
+    }
+
+    fn command(&self, tenant: TenantId, conflict: Conflict) -> Write {
+        let operations: Vec<_> = self.records.iter().map(|record| record.operation.clone()).collect();
         let may_skip = match conflict {
             Conflict::Skip => true,
-            Conflict::Overwrite => self.operations.iter().any(Operation::is_timed),
+            Conflict::Overwrite => operations.iter().any(Operation::is_timed),
             Conflict::Fail => false,
         };
-        let write = Write {
+        Write {
             tenant,
             request: None,
             checks: Vec::new(),
-            operations: self.operations,
+            operations,
             // Where a record that is there is left as it is, the others are written all the same.
             all_or_nothing: !may_skip,
             otherwise: None,
             victims: Vec::new(),
-        };
-        let outcome = pace.write(write).await.map_err(|failure| told(failure, first, done))?;
-        let line = |number: usize| self.lines.get(number).copied().unwrap_or(first);
-        match outcome {
-            Outcome::Refused { part, refusal } => {
-                let number = if let Part::Operation(number) = part { number as usize } else { 0 };
-                return Err(told(why(refusal), line(number), done));
-            }
-            Outcome::Done { answers, .. } => {
-                let mut refused = None;
-                for (number, answer) in answers.into_iter().enumerate() {
-                    match answer {
-                        Ok(written) => {
-                            done.imported += 1;
-                            done.revision = done.revision.max(written.revision());
-                        }
-                        Err(Refusal::PreconditionFailed { .. } | Refusal::StaleTimestamp { .. }) => done.skipped += 1,
-                        Err(refusal) => refused = refused.or(Some((number, refusal))),
-                    }
+        }
+    }
+
+    /// Adds the results of a write to the totals, and fails with the first refusal that is not a skip.
+    fn count(&self, answers: Vec<Answer>, done: &mut Imported) -> Result<(), Failure> {
+        let mut refused = None;
+        for (record, answer) in self.records.iter().zip(answers) {
+            match answer {
+                Ok(written) => {
+                    done.imported += 1;
+                    done.revision = done.revision.max(written.revision());
                 }
-                if let Some((number, refusal)) = refused {
-                    return Err(told(why(refusal), line(number), done));
-                }
+                Err(Refusal::PreconditionFailed { .. } | Refusal::StaleTimestamp { .. } | Refusal::TtlTooShort) => done.skipped += 1,
+                Err(refusal) => refused = refused.or(Some((record.line, refusal))),
             }
         }
-        Ok(())
+        refused.map_or(Ok(()), |(line, refusal)| Err(told(why(refusal), line, done)))
     }
 }
 

@@ -79,6 +79,7 @@ pub(in crate::http) async fn batch(call: &mut Call, tenant: String) -> Result<Re
         .upload
         .read(BATCH_BYTES, Some(memory), || batch_too_large("bytes", BATCH_BYTES))
         .await?;
+    let value = json::to_utf8(value)?;
     let Sent { keys } = json::parse(&value)?;
     // From here on its share covers the keys and the answer.
     drop(value);

@@ -49,9 +49,13 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
     let memory = call.port.app.memory(&admission);
     let Received { value, share } = call.upload.read(limit, Some(memory), || value_too_large(limit)).await?;
     let deadline = call.deadline()?;
+    let media = declared.content_type.as_deref().map(media_type).unwrap_or_default();
+    let value = match media.as_str() {
+        "application/merge-patch+json" | "application/json-patch+json" => json::to_utf8(value)?,
+        _ => value,
+    };
     let preferred = Returned::preferred(call.headers());
     let request = call.request_id(&value, preferred != Some(Returned::Minimal))?;
-    let media = declared.content_type.as_deref().map(media_type).unwrap_or_default();
     let steps = match media.as_str() {
         "application/merge-patch+json" => Some(Patch::Merge(json::parse(&value)?)),
         "application/json-patch+json" => Some(Patch::Steps(json::parse(&value)?)),

@@ -13,6 +13,7 @@ use crate::{
         reply::headers::etag,
         request::{body::Received, call::Call, condition, headers, key, kind, timestamp},
     },
+    json,
     problem::Failure,
     state::{Condition, Done, Operation, RequestId},
 };
@@ -51,7 +52,8 @@ impl Posted {
         check_sizes(admission.tenant(), &key, &[])?;
         let (most, too_long) = limit(&admission.tenant().config.limits);
         let memory = call.port.app.memory(&admission);
-        let body = call.upload.read(most, Some(memory), || too_long).await?;
+        let mut body = call.upload.read(most, Some(memory), || too_long).await?;
+        body.value = json::to_utf8(body.value)?;
         Ok(Posted {
             request: call.request_id(&body.value, false)?,
             key,

@@ -92,3 +92,52 @@ async fn an_import_says_what_it_does_about_keys_that_are_there() {
         (415, Code::UnsupportedMediaType)
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_has_the_same_bytes_and_fields() {
+    let client = Client::levelled().await;
+    let separators = "a\u{2028}b\u{2029}c\u{85}";
+    let deepest = "[".repeat(128) + &"]".repeat(128);
+    let values = [
+        ("json", " {\"padded\": 1.10}\t".to_owned()),
+        ("json", "null".to_owned()),
+        ("json", "\"text\"".to_owned()),
+        ("json", "[\"not\", \"a list\"]".to_owned()),
+        ("json", format!("\"{separators}\"")),
+        ("json", r#"["\ud800", "\u2028", 1e999]"#.to_owned()),
+        ("json", deepest),
+        ("list", json!([separators, "\n"]).to_string()),
+        ("list", json!(["\u{85}".repeat(500_000)]).to_string()),
+        ("list", "[]".to_owned()),
+        ("string", format!("\u{feff}{separators}\r\n\0")),
+        ("string", String::new()),
+        ("bytes", separators.to_owned()),
+        ("counter", "-7".to_owned()),
+    ];
+    let path = |number| format!("keys/{number}%E2%80%A8");
+    for (number, (kind, value)) in values.iter().enumerate() {
+        let query = ["", "?ttl=1h", "?timestamp=2026-01-01T00:00:00.123Z"][number % 3];
+        let headers = [("kv-kind", *kind), ("kv-meta-note", separators), ("kv-meta-empty", "")];
+        let put = client.call("PUT", &(path(number) + query), &headers, value.clone()).await;
+        assert_eq!(put.status, 201, "{value}: {:?}", put.body);
+    }
+    let other = client.other().await;
+    let exported = client.ask("GET export").await;
+    let imported = other.call("POST", "import", LINES, exported.body.clone()).await;
+    assert_eq!(imported.json()["imported"], values.len(), "{:?}", imported.body);
+    for (number, (_, value)) in values.iter().enumerate() {
+        assert_eq!(other.ask(&format!("GET {}", path(number))).await.body, value.as_str());
+    }
+    let text = std::str::from_utf8(&exported.body).unwrap();
+    assert!(!text.contains(['\u{2028}', '\u{2029}', '\u{85}']), "{text}");
+    let portable = |export: &Answer| {
+        let mut records = lines(export);
+        for record in &mut records {
+            for assigned in ["revision", "create_revision", "created_at", "updated_at", "ttl_seconds"] {
+                record.as_object_mut().unwrap().remove(assigned);
+            }
+        }
+        records
+    };
+    assert_eq!(portable(&other.ask("GET export").await), portable(&exported));
+}

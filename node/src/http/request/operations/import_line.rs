@@ -1,0 +1,151 @@
+//! One line of an import: a record, or the end line of an export.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use bytes::Bytes;
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::value::RawValue;
+
+use super::{Sent, Verb, lifetime, plain, texts, there};
+use crate::{http::request::expiry, json::invalid, problem::Failure, state::Operation};
+
+/// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other member takes effect or is refused.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::http) struct SentRecord<'b> {
+    key: Option<Cow<'b, str>>,
+    #[serde(borrow, default, deserialize_with = "there")]
+    value: Option<&'b RawValue>,
+    value_base64: Option<String>,
+    kind: Option<Cow<'b, str>>,
+    content_type: Option<String>,
+    #[serde(default, deserialize_with = "texts")]
+    meta: Option<BTreeMap<String, String>>,
+    #[serde(borrow, default, deserialize_with = "there")]
+    ttl: Option<&'b RawValue>,
+    #[serde(borrow, default, deserialize_with = "there")]
+    ttl_seconds: Option<&'b RawValue>,
+    #[serde(borrow, default, deserialize_with = "there")]
+    expires_at: Option<&'b RawValue>,
+    #[serde(borrow, default, deserialize_with = "there")]
+    timestamp: Option<&'b RawValue>,
+    #[serde(rename = "revision")]
+    _revision: Option<u64>,
+    create_revision: Option<u64>,
+    created_at: Option<IgnoredAny>,
+    updated_at: Option<IgnoredAny>,
+    /// This and the following members belong to the end line.
+    end: Option<bool>,
+    count: Option<u64>,
+    start_after: Option<IgnoredAny>,
+    problem: Option<IgnoredAny>,
+}
+
+impl<'b> SentRecord<'b> {
+    /// Whether this is the end line of an export.
+    ///
+    /// # Errors
+    /// When it mixes the members of a record and of an end line, or says that the export broke off.
+    pub(in crate::http) fn is_end(&self) -> Result<bool, Failure> {
+        let end_members = [
+            ("/end", self.end.is_some()),
+            ("/count", self.count.is_some()),
+            ("/start_after", self.start_after.is_some()),
+            ("/problem", self.problem.is_some()),
+        ];
+        let Some((pointer, _)) = end_members.into_iter().find(|(_, is_present)| *is_present) else {
+            return Ok(false);
+        };
+        if self.end.is_none() || self.has_record_members() {
+            let detail = "this member belongs to the end line of an export, which has `end` and no record; remove it from this line";
+            return Err(invalid(pointer, detail));
+        }
+        if self.end == Some(false) || self.problem.is_some() {
+            let detail = "the export broke off here; remove this line, and append an export with its `start_after`";
+            return Err(invalid("", detail));
+        }
+        Ok(true)
+    }
+
+    fn has_record_members(&self) -> bool {
+        let raw = [self.value, self.ttl, self.ttl_seconds, self.expires_at, self.timestamp];
+        let others = [
+            self.key.is_some(),
+            self.value_base64.is_some(),
+            self.kind.is_some(),
+            self.content_type.is_some(),
+            self.meta.is_some(),
+            self.create_revision.is_some(),
+            self.created_at.is_some(),
+            self.updated_at.is_some(),
+        ];
+        raw.iter().any(Option::is_some) || others.contains(&true)
+    }
+
+    /// Compares the `count` of an end line with the number of records since the previous end line.
+    ///
+    /// # Errors
+    /// When they differ. A resumed export may be appended to its first part, so its end line may count fewer.
+    pub(in crate::http) fn check_count(&self, records: u64) -> Result<(), Failure> {
+        match self.count {
+            Some(count) if count > records || (count < records && self.start_after.is_none()) => {
+                let detail = format!(
+                    "the end line counts {count} records, but {records} precede it; export again, or remove the end line if you edited the file"
+                );
+                Err(invalid("/count", &detail))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The text of `expires_at`.
+    pub(in crate::http) fn expires_at(&self) -> Option<String> {
+        not_null(self.expires_at).map(|moment| plain(moment).into_owned())
+    }
+
+    /// The write of the record; none when it has expired.
+    pub(in crate::http) fn operation(self, line: &Bytes, now_ms: u64) -> Result<Option<Operation>, Failure> {
+        if self.expires_at.is_some_and(|moment| expiry::has_passed(&plain(moment), now_ms)) {
+            return Ok(None);
+        }
+        let ttl = self.effective_ttl(now_ms)?;
+        let sent = Sent {
+            op: Some(Verb::Put),
+            key: self.key.unwrap_or_default(),
+            value: self.value,
+            value_base64: self.value_base64,
+            kind: self.kind,
+            content_type: self.content_type,
+            meta: self.meta,
+            ttl,
+            expires_at: not_null(self.expires_at),
+            r#if: None,
+            add: None,
+            min: None,
+            max: None,
+            values: None,
+            count: None,
+            end: None,
+            timestamp: self.timestamp,
+        };
+        sent.operation(line, "", now_ms).map(Some)
+    }
+
+    /// The member that acts as `ttl`. In an export `ttl_seconds` is derived from `expires_at`, which therefore wins.
+    fn effective_ttl(&self, now_ms: u64) -> Result<Option<&'b RawValue>, Failure> {
+        match (not_null(self.ttl), not_null(self.ttl_seconds), not_null(self.expires_at)) {
+            (Some(_), Some(_), _) => Err(invalid("/ttl_seconds", "give `ttl` or `ttl_seconds`, not both")),
+            (None, seconds @ Some(_), None) => {
+                lifetime(seconds, None, "", now_ms).map_err(|failure| failure.pointer("/ttl_seconds"))?;
+                Ok(seconds)
+            }
+            // A `null` in any of them means no expiry.
+            (None, None, None) => Ok(self.ttl.or(self.ttl_seconds).or(self.expires_at)),
+            (ttl, ..) => Ok(ttl),
+        }
+    }
+}
+
+fn not_null(member: Option<&RawValue>) -> Option<&RawValue> {
+    member.filter(|raw| raw.get() != "null")
+}

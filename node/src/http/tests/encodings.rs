@@ -1,0 +1,120 @@
+//! Text encodings of JSON request bodies, and responses that strict JSON parsers can read.
+
+use std::convert::Infallible;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::json;
+
+use super::*;
+
+const JSON: &str = "application/json";
+const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
+
+/// The text as Windows tools save it.
+fn encodings(text: &str) -> [Vec<u8>; 5] {
+    let marked = format!("\u{feff}{text}");
+    let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+    [
+        marked.clone().into_bytes(),
+        utf16(&marked, u16::to_le_bytes),
+        utf16(&marked, u16::to_be_bytes),
+        utf16(text, u16::to_le_bytes),
+        utf16(text, u16::to_be_bytes),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_bodies_may_have_a_bom_or_be_utf16() {
+    let client = Client::levelled().await;
+    let put = r#"[{"op":"put","key":"doc","value":{"a":"ü😀"}}]"#;
+    let (merge, steps) = ("application/merge-patch+json", "application/json-patch+json");
+    for encoding in 0..5 {
+        for (method, path, media, body) in [
+            ("POST", "txn", JSON, format!(r#"{{"then":{put}}}"#).as_str()),
+            ("POST", "batch", JSON, format!("{{\"ops\":{put}}}\r\n").as_str()),
+            ("POST", "batch/get", JSON, r#"{"keys":["doc"]}"#),
+            ("POST", "keys", JSON, format!(r#"{{"key":"new{encoding}","value":[1]}}"#).as_str()),
+            ("POST", "counters/n", JSON, r#"{"add":1}"#),
+            ("POST", "lists/l", JSON, r#"{"op":"push","values":["ü"]}"#),
+            ("PATCH", "keys/doc", merge, r#"{"b":"ß"}"#),
+            ("PATCH", "keys/doc", steps, r#"[{"op":"add","path":"/c","value":1}]"#),
+        ] {
+            let body = encodings(body)[encoding].clone();
+            let answer = client.call(method, path, &[("content-type", media)], body).await;
+            assert!(answer.status.is_success(), "{path}, encoding {encoding}: {:?}", answer.body);
+        }
+        assert_eq!(client.get("doc").await.json(), json!({"a": "ü😀", "b": "ß", "c": 1}));
+    }
+    for value in encodings("{}") {
+        client.call("PUT", "keys/raw", &[], value.clone()).await;
+        assert_eq!(client.get("raw").await.body, value, "a stored value is never transcoded");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_is_decoded_wherever_its_chunks_are_split() {
+    let client = Client::levelled().await;
+    // U+010A has a line feed byte in UTF-16. The second mark is that of an appended file.
+    let file = "{\"key\":\"a\",\"value\":\"\u{10a}😀\u{feff}\"}\r\n\u{feff}{\"key\":\"b\",\"value\":1}\r\n";
+    for body in encodings(file) {
+        for size in [1, 3, body.len()] {
+            let chunks: Vec<_> = body.chunks(size).map(|chunk| Ok::<_, Infallible>(chunk.to_vec())).collect();
+            let chunks = Body::from_stream(futures::stream::iter(chunks));
+            let imported = client.call("POST", "import", LINES, chunks).await;
+            assert_eq!(imported.json()["imported"], 2, "{:?}", imported.body);
+            assert_eq!(client.get("a").await.body, "\u{10a}😀\u{feff}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_encodings_are_named() {
+    let client = Client::levelled().await;
+    let utf32 = "\u{feff}{}".chars().flat_map(|one| u32::from(one).to_le_bytes()).collect();
+    for (body, named) in [
+        (b"{\"key\":\"caf\xe9\",\"value\":1}".to_vec(), "Windows-1252"),
+        (utf32, "UTF-32"),
+        (b"\xff\xfe{\0}\0\n".to_vec(), "UTF-16"),
+        (b"\xff\xfe{\0\0\xd8}\0".to_vec(), "UTF-16"),
+        (b"\x28\xb5\x2f\xfd\0\0".to_vec(), "Content-Encoding: zstd"),
+        (b"PK\x03\x04\0\0".to_vec(), "ZIP"),
+    ] {
+        for path in ["import", "keys"] {
+            let problem = client.call("POST", path, &[], body.clone()).await.problem();
+            assert!(problem.status == 400 && problem.detail.contains(named), "{path}: {problem:?}");
+        }
+    }
+}
+
+/// `serde_json::Value` is the strict parser here.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_json_value_that_strict_parsers_reject_comes_as_base64() {
+    let client = Client::levelled().await;
+    let (deep, long) = ("[".repeat(128) + &"]".repeat(128), "9".repeat(400));
+    let rejected = [
+        r#""\ud800""#,
+        r#"{"\uDC00":1}"#,
+        r#""\ud800\u0041""#,
+        r#""\ud800 \udc00""#,
+        "[-1E999]",
+        &deep,
+        &long,
+    ];
+    let accepted = [r#""\ud83d\ude00""#, r#""\\ud800""#, r#"["1e999", "\"[", 1e308, 1e-999, true]"#];
+    for value in rejected.iter().chain(&accepted) {
+        let put = client.call("PUT", "keys/k", &[("content-type", JSON)], (*value).to_owned()).await;
+        let changes = format!("GET changes?since={}", put.revision() - 1);
+        let envelope = [("accept", "application/vnd.kv.item+json")];
+        for item in [
+            &client.ask("GET keys").await.json()["items"][0],
+            &client.ask("GET keys?key=k&key=none").await.json()["items"][0],
+            &client.ask(&changes).await.json()["changes"][0]["item"],
+            &client.call("GET", "keys/k", &envelope, "").await.json(),
+        ] {
+            let base64 = rejected.contains(value).then(|| STANDARD.encode(value));
+            assert_eq!(item["value_base64"].as_str(), base64.as_deref(), "{value}");
+            assert_eq!(item.get("value").is_some(), base64.is_none(), "{value}");
+        }
+        assert_eq!(client.get("k").await.body, *value);
+    }
+}

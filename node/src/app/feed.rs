@@ -1,10 +1,11 @@
 //! The changes of a tenant's records, as they come. In: who calls, from where on. Out: changes in the order of their revisions, until the feed
 //! ends with the reason. Absent: how they are kept (`history`), and how they look on the wire.
 //!
-//! A feed reads what this member has applied, so it needs no leader. It is pulled: nothing is made ready for a client that has no room for
-//! it, and an open feed on which nothing happens holds its place and a few hundred bytes. Access is asked for again before anything is handed
-//! out, on a view that is at least as new as the changes, and every few seconds. What an idle feed does not need is boxed: it would carry the room
-//! for it.
+//! A feed reads what this member has applied. It reports "no changes" only while the member is in contact with a leader.
+//!
+//! It is pulled: nothing is made ready for a client that has no room for it, and an open feed on which nothing happens holds its place and a
+//! few hundred bytes. Access is asked for again before anything is handed out, on a view that is at least as new as the changes, and every
+//! few seconds. What an idle feed does not need is boxed: it would carry the room for it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,6 +34,10 @@ use crate::{
 const ASK: Duration = Duration::from_secs(5);
 /// How long one look at files may take.
 const LOOK: Duration = Duration::from_secs(10);
+/// Staleness of the member's state at which a feed without changes ends.
+const MAX_STALENESS: Duration = Duration::from_secs(5);
+/// Lower bound of that limit in election timeouts, so that an ordinary election ends no feed.
+const MAX_STALENESS_ELECTIONS: u32 = 3;
 
 /// Where a feed begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,19 +163,32 @@ impl Feed {
         &self.admission
     }
 
+    /// Checks that the feed can serve its first page, without consuming it.
+    ///
+    /// # Errors
+    /// As [`Feed::next`].
+    pub async fn probe(&mut self) -> Result<(), Failure> {
+        let through = self.through;
+        self.page(Limits { changes: 1, bytes: 0 }, Instant::now()).await?;
+        self.through = through;
+        Ok(())
+    }
+
     /// The next changes, as soon as there are some; none when there are none until then. `length` is how many bytes one takes in the answer;
     /// all together take no more than the limit, unless the first alone does.
     ///
     /// # Errors
-    /// Why the feed has ended: `revision-compacted`, `draining`, what [`App::admit`] says, `overloaded` when there is no memory for an answer.
+    /// Why the feed has ended: `revision-compacted`, `draining`, `no-leader`, what [`App::admit`] says, `overloaded` when there is no memory for
+    /// an answer.
     pub async fn next(&mut self, limits: Limits, until: Instant, length: impl Fn(&Change) -> u64) -> Result<Handed, Failure> {
         let mut share: Option<Share> = None;
         loop {
             let Page { mut changes, through, .. } = self.page(limits, until).await?;
-            let mut bytes = 0;
+            let (mut bytes, mut events) = (0, 0);
             let fitting = changes.iter().take_while(|change| {
                 let more = length(change);
-                let fits = bytes == 0 || bytes + more <= limits.bytes;
+                events += change.events();
+                let fits = bytes == 0 || (bytes + more <= limits.bytes && events <= limits.changes);
                 bytes += if fits { more } else { 0 };
                 fits
             });
@@ -211,6 +229,9 @@ impl Feed {
             }
             self.through = page.through;
             let now = Instant::now();
+            if page.is_last || now >= until {
+                self.check_staleness()?;
+            }
             if now >= until {
                 return Ok(page);
             }
@@ -223,6 +244,20 @@ impl Feed {
     /// Whether the caller may still see the tenant's records.
     fn ask(&self) -> Result<(), Failure> {
         admit(&self.app.views.peek(), &self.principal, &action(&self.tenant)).map(drop)
+    }
+
+    /// Fails on a member that cannot know whether there are newer changes.
+    fn check_staleness(&self) -> Result<(), Failure> {
+        let group = &self.app.group;
+        let age = group.local_read()?.age.unwrap_or_default();
+        if age <= MAX_STALENESS.max(group.election_timeout() * MAX_STALENESS_ELECTIONS) {
+            return Ok(());
+        }
+        let detail = format!(
+            "this member was last in sync with a leader {} s ago and may lack newer changes; continue at another member",
+            age.as_secs()
+        );
+        Err(Failure::new(Code::NoLeader, detail))
     }
 
     async fn read_files(&self, limits: Limits) -> Result<Page, Failure> {

@@ -20,13 +20,15 @@ const EXPIRE: u8 = 3;
 const EVICT: u8 = 4;
 /// The put has a value that lies apart.
 const HAS_VALUE: u8 = 1;
+/// The put overwrote an expired record. Readers ignore flags that they do not know.
+const REPLACES_EXPIRED: u8 = 2;
 
 /// What a frame is, and how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     /// None: a mark.
     pub(super) kind: Option<ChangeKind>,
-    has_value: bool,
+    flags: u8,
     key: u16,
     header: u32,
     value: u32,
@@ -58,7 +60,7 @@ impl Head {
         };
         Some(Head {
             kind,
-            has_value: bytes.get_u8() & HAS_VALUE != 0,
+            flags: bytes.get_u8(),
             key: bytes.get_u16(),
             header: bytes.get_u32(),
             value: bytes.get_u32(),
@@ -79,7 +81,7 @@ impl Head {
             Some(ChangeKind::Expire) => EXPIRE,
             Some(ChangeKind::Evict) => EVICT,
         });
-        head.put_u8(if self.has_value { HAS_VALUE } else { 0 });
+        head.put_u8(self.flags);
         head.put_u16(self.key);
         head.put_u32(self.header);
         head.put_u32(self.value);
@@ -119,7 +121,8 @@ impl Head {
             time_ms: self.time_ms,
             kind,
             header,
-            value: self.has_value.then_some(body),
+            value: (self.flags & HAS_VALUE != 0).then_some(body),
+            replaces_expired: self.flags & REPLACES_EXPIRED != 0,
         })
     }
 }
@@ -184,7 +187,7 @@ pub(super) fn mark(before: u64, end: Moment, into: &mut Vec<u8>) {
     let before = before.to_be_bytes();
     let mark = Head {
         kind: None,
-        has_value: false,
+        flags: 0,
         key: 0,
         header: 8,
         value: 0,
@@ -208,7 +211,7 @@ pub(super) fn write<E>(changes: &Changes, spare: &mut Vec<u8>, mut write: impl F
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let head = Head {
             kind: Some(change.kind),
-            has_value: change.value.is_some(),
+            flags: change.value.as_ref().map_or(0, |_| HAS_VALUE) | if change.replaces_expired { REPLACES_EXPIRED } else { 0 },
             key: u16::try_from(change.key.len()).unwrap_or(u16::MAX),
             header: length(&change.header),
             value: length(value),

@@ -51,6 +51,7 @@ fn change(tenant: TenantId, revision: u64, value: usize) -> Change {
         kind: if value == 0 { ChangeKind::Delete } else { ChangeKind::Put },
         header: Bytes::from(vec![7; value.min(9)]),
         value: (value > 1_000).then(|| vec![b'v'; value].into()),
+        replaces_expired: value > 0 && revision.is_multiple_of(3),
     }
 }
 
@@ -559,4 +560,15 @@ fn a_batch_travels_to_another_member() {
     let packed = pack(&sent);
     assert_eq!(unpack(packed.slice(..packed.len() - 1)), None);
     assert_eq!(unpack(Bytes::new()), None);
+}
+
+#[test]
+fn the_expiry_under_a_put_survives_a_restart_and_reaches_other_members() {
+    let mut kept = Kept::new(BOUNDS);
+    let written = batch(ACME, 0, 3, 2_000);
+    assert_eq!(written.list.iter().map(Change::events).collect::<Vec<_>>(), [1, 1, 2]);
+    kept.apply(written.clone());
+    kept.restart(3);
+    assert_eq!(kept.feeds.kept(ACME).read("", 0, ALL, &|| true).unwrap().changes, written.list);
+    assert_eq!(unpack(pack(&written)), Some(written));
 }

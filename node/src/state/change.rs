@@ -59,6 +59,8 @@ pub struct Change {
     pub header: Bytes,
     /// Of a put: the value that has a row of its own; none where there is none, or where the put left it as it was and did not read it.
     pub value: Option<Bytes>,
+    /// Whether this put overwrote an expired record that had not been swept. That removal takes no revision (docs/adr/0039).
+    pub replaces_expired: bool,
 }
 
 impl Change {
@@ -81,6 +83,11 @@ impl Change {
         }
         let header = Header::decode(&self.header).ok()?;
         header.is_apart().then_some(header.value)
+    }
+
+    /// The number of feed events: two for a put that is preceded by the `expire` of the record that it overwrote.
+    pub fn events(&self) -> usize {
+        1 + usize::from(self.replaces_expired)
     }
 
     /// The bytes that it holds.
@@ -127,8 +134,11 @@ impl ChangeCounts {
     /// Takes the changes of a batch that is in the store.
     pub(super) fn add(&mut self, changes: &[Change]) {
         for change in changes {
-            if let Some(count) = self.0.get_mut(change.kind as usize) {
-                *count += 1;
+            let implied = change.replaces_expired.then_some(ChangeKind::Expire);
+            for kind in implied.into_iter().chain([change.kind]) {
+                if let Some(count) = self.0.get_mut(kind as usize) {
+                    *count += 1;
+                }
             }
         }
     }

@@ -12,6 +12,7 @@ mod certs;
 mod cluster;
 mod dump_log;
 mod ending;
+mod feeds;
 mod http;
 mod joining;
 mod levels;

@@ -1,13 +1,14 @@
 //! A change as JSON: `{"type":"put","key":"a","revision":57,"time":"…","item":{…}}`, alone on a line where changes come as a stream. In: changes,
 //! or records as they are. Out: bytes. Absent: which ones.
 
-use std::io::{self, Write};
+use std::io::Write;
 
-use super::item::{self, Part};
+use super::item::{self, Length, Part};
 use crate::{
     http::time,
+    json::OneLine,
     problem::Failure,
-    state::{Change, Record},
+    state::{Change, ChangeKind, Record},
 };
 
 /// How changes come.
@@ -21,125 +22,110 @@ pub(in crate::http) enum Form {
     Events,
 }
 
-/// What stands beside a change, at most: names, numbers, the type, and what the form adds.
-const BESIDE: u64 = 160;
+/// Marks the events that precede the first bookmark of `initial=true`. A client cannot resume from them.
+const INITIAL: &[u8] = b",\"initial\":true";
 
-/// The bytes of a change in an answer, at most.
+/// The bytes of a change in an answer, at most: server-sent events are the longest form.
 pub(in crate::http) fn length(change: &Change) -> u64 {
-    let mut key = Vec::new();
-    item::text(&mut key, &change.key);
-    let item = with_record(change, |record, part| item::length(&change.key, record, change.time_ms, part));
-    BESIDE + key.len() as u64 + item.unwrap_or_default()
+    Length::of(|length| write(length, Form::Events, change))
 }
 
-/// Calls this with the record of a put, and with how much of it the change has.
-fn with_record<T>(change: &Change, call: impl FnOnce(&Record, Part) -> T) -> Option<T> {
-    // A header that makes no sense would have ended the member when it was applied.
-    let record = change.record().ok().flatten()?;
-    let part = match record.elements_apart() {
-        Some(count) => Part::List { count },
-        None if change.left_value().is_some() => Part::Unvalued,
-        None => Part::Whole,
-    };
-    Some(call(&record, part))
-}
-
-/// Writes a change.
+/// Writes the events of a change.
 pub(in crate::http) fn write(into: &mut impl Write, form: Form, change: &Change) {
-    framed(into, form, Some(change.revision), |json| {
-        head(json, change.kind.name(), Some(&change.key), (change.revision, change.time_ms));
-        with_record(change, |record, part| {
-            raw(json, b",\"item\":");
-            item::write(json, &change.key, record, change.time_ms, part);
+    if change.replaces_expired {
+        // The expiry has no revision of its own. A client that resumes from the previous one still gets the put.
+        let revision = Some(change.revision.saturating_sub(1));
+        event(into, form, revision, |json| {
+            head(json, ChangeKind::Expire.name(), Some(&change.key), revision, change.time_ms);
         });
-        raw(json, b"}");
+        if form == Form::Json {
+            raw(into, b",");
+        }
+    }
+    let revision = Some(change.revision);
+    event(into, form, revision, |mut json| {
+        head(json, change.kind.name(), Some(&change.key), revision, change.time_ms);
+        // A header that makes no sense would have ended the member when it was applied.
+        if let Ok(Some(record)) = change.record() {
+            let part = match record.elements_apart() {
+                Some(count) => Part::List { count },
+                None if change.left_value().is_some() => Part::Unvalued,
+                None => Part::Whole,
+            };
+            raw(json, b",\"item\":");
+            item::write(&mut json, &change.key, &record, change.time_ms, part);
+        }
     });
 }
 
 /// Writes a record as it is now, as the put that it would be. It has no id: a stream that breaks off here begins again.
 pub(in crate::http) fn write_record(into: &mut impl Write, form: Form, key: &str, record: &Record, now_ms: u64) {
-    framed(into, form, None, |json| {
-        head(json, "put", Some(key), (record.revision, record.updated_at_ms));
+    event(into, form, None, |mut json| {
+        head(json, ChangeKind::Put.name(), Some(key), Some(record.revision), record.updated_at_ms);
+        raw(json, INITIAL);
         raw(json, b",\"item\":");
-        item::write(json, key, record, now_ms, Part::Whole);
-        raw(json, b"}");
+        item::write(&mut json, key, record, now_ms, Part::Whole);
     });
 }
 
 /// The same, as bytes at most.
 pub(in crate::http) fn length_of_record(key: &str, record: &Record, now_ms: u64) -> u64 {
-    BESIDE + 2 * item::length(key, record, now_ms, Part::Key) + item::length(key, record, now_ms, Part::Whole)
+    Length::of(|length| write_record(length, Form::Events, key, record, now_ms))
 }
 
 /// Says how far the stream has come.
 pub(in crate::http) fn write_bookmark(into: &mut impl Write, form: Form, revision: u64, now_ms: u64) {
-    framed(into, form, Some(revision), |json| {
-        head(json, "bookmark", None, (revision, now_ms));
-        raw(json, b"}");
+    event(into, form, Some(revision), |json| {
+        head(json, "bookmark", None, Some(revision), now_ms)
     });
 }
 
-/// Says why the stream ends, and from where to go on.
-pub(in crate::http) fn write_end(into: &mut impl Write, form: Form, (revision, now_ms): (u64, u64), Failure(problem): &Failure) {
-    framed(into, form, Some(revision), |json| {
-        head(json, "end", None, (revision, now_ms));
+/// Writes the last event of a stream. `resume` is the revision to continue from; none while initial records are missing.
+pub(in crate::http) fn write_end(into: &mut impl Write, form: Form, resume: Option<u64>, now_ms: u64, Failure(problem): &Failure) {
+    event(into, form, resume, |json| {
+        head(json, "end", None, resume, now_ms);
+        if resume.is_none() {
+            raw(json, INITIAL);
+        }
         raw(json, b",\"problem\":");
-        let _ = serde_json::to_writer(&mut *json, problem);
-        raw(json, b"}");
+        let _ = serde_json::to_writer(json, problem);
     });
 }
 
-fn head(json: &mut impl Write, kind: &str, key: Option<&str>, (revision, time_ms): (u64, u64)) {
-    raw(json, format!("{{\"type\":\"{kind}\"").as_bytes());
+fn head(mut json: &mut dyn Write, kind: &str, key: Option<&str>, revision: Option<u64>, time_ms: u64) {
+    let _ = write!(json, "\"type\":\"{kind}\"");
     if let Some(key) = key {
         raw(json, b",\"key\":");
-        item::text(json, key);
+        item::text(&mut json, key);
     }
-    raw(
-        json,
-        format!(",\"revision\":{revision},\"time\":\"{}\"", time::to_text(time_ms)).as_bytes(),
-    );
+    if let Some(revision) = revision {
+        let _ = write!(json, ",\"revision\":{revision}");
+    }
+    let _ = write!(json, ",\"time\":\"{}\"", time::to_text(time_ms));
 }
 
-fn framed<W: Write>(into: &mut W, form: Form, id: Option<u64>, write: impl FnOnce(&mut OneLine<'_, W>)) {
-    match form {
-        Form::Json => write(&mut OneLine(into)),
-        Form::Lines => {
-            write(&mut OneLine(into));
-            raw(into, b"\n");
+/// Writes one object with these members in the framing of `form`.
+fn event(into: &mut impl Write, form: Form, id: Option<u64>, members: impl FnOnce(&mut dyn Write)) {
+    if form == Form::Events {
+        if let Some(id) = id {
+            let _ = writeln!(into, "id: {id}");
         }
-        Form::Events => {
-            if let Some(id) = id {
-                raw(into, format!("id: {id}\n").as_bytes());
-            }
-            raw(into, b"data: ");
-            write(&mut OneLine(into));
-            raw(into, b"\n\n");
-        }
+        raw(into, b"data: ");
     }
+    raw(into, b"{");
+    match form {
+        Form::Json => members(into),
+        Form::Lines | Form::Events => members(&mut OneLine(&mut *into)),
+    }
+    let end: &[u8] = match form {
+        Form::Json => b"}",
+        Form::Lines => b"}\n",
+        Form::Events => b"}\n\n",
+    };
+    raw(into, end);
 }
 
 /// Into memory: it does not fail.
-fn raw(into: &mut impl Write, bytes: &[u8]) {
+fn raw(into: &mut dyn Write, bytes: &[u8]) {
     let _ = into.write_all(bytes);
-}
-
-/// Writes JSON without its line breaks. Those of a value that was sent with some are white space between its parts: within a string JSON has
-/// none.
-struct OneLine<'w, W>(&'w mut W);
-
-impl<W: Write> Write for OneLine<'_, W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        for (number, line) in bytes.split(|byte| matches!(byte, b'\n' | b'\r')).enumerate() {
-            if number > 0 {
-                self.0.write_all(b" ")?;
-            }
-            self.0.write_all(line)?;
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }

@@ -35,6 +35,8 @@ pub(in crate::http) fn answer(call: &mut Call, mut problem: Problem, path: &'sta
         // Overloaded: the requests that hold what is wanted need about as long for a large body or answer. Too stale: by then the member has
         // heard the leader a dozen times, if it is going to.
         Code::Overloaded | Code::TooStale => add(header::RETRY_AFTER, HeaderValue::from_static("1")),
+        // A follower of the feed must reconnect to reach another member behind the same Service.
+        Code::NoLeader if path == kvfleet_api::path::CHANGES => add(header::CONNECTION, HeaderValue::from_static("close")),
         Code::PreconditionFailed | Code::DeadlineExceeded => call.revision = current.filter(|current| *current != 0).or(call.revision),
         _ => {}
     }

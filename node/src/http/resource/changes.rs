@@ -75,6 +75,8 @@ pub(in crate::http) async fn changes(call: &mut Call, tenant: String) -> Result<
         let (json, share) = text(&call.port.app, &feed, form, handed).await?;
         body::typed("application/json", body::of(json, share))
     } else {
+        // A failure that is known now gets a status: clients reconnect forever to a 200 that ends.
+        feed.probe().await?;
         let records = initial.then(|| stream::Records::new(principal, tenant, prefix));
         stream::answer(call, feed, form, records)
     };

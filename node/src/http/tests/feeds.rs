@@ -186,6 +186,15 @@ async fn a_start_that_is_not_kept_is_gone() {
         assert_eq!(gone.refused(), (410, Code::RevisionCompacted), "{path}");
         assert_eq!(gone.problem().oldest_revision, Some(revision));
     }
+    for (path, headers) in [
+        ("changes?since=1", &[("accept", "application/x-ndjson")][..]),
+        ("changes?since=1", &[("accept", "text/event-stream")]),
+        ("changes?initial=true", &[("accept", "text/event-stream"), ("last-event-id", "1")]),
+    ] {
+        let gone = client.call("GET", path, headers, "").await;
+        assert_eq!(gone.status, 410, "{headers:?}: {:?}", gone.body);
+        assert_eq!(gone.problem().oldest_revision, Some(revision));
+    }
     let kept = client.ask(&format!("GET changes?since={revision}&timeout=0s")).await;
     assert_eq!(kept.json(), json!({"changes": [], "revision": revision}));
     let ahead = client.call("GET", "changes?since=999999", &[("kv-timeout", "50ms")], "").await;
@@ -314,4 +323,108 @@ async fn a_feed_ends_with_its_access_and_with_its_member() {
     assert_eq!((&end["type"], &end["problem"]["code"]), (&json!("end"), &json!("draining")));
     assert_eq!(drained.line().await, None);
     assert_eq!(other.ask("GET changes").await.refused(), (503, Code::Draining));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_that_ends_among_the_initial_records_offers_no_resume_point() {
+    let client = Client::new().await;
+    for key in ["a", "b", "c"] {
+        // Each record fills one piece of the stream.
+        client.call("PUT", &format!("keys/{key}"), &[], "v".repeat(60_000)).await;
+    }
+    let mut events = Stream::open(&client, "changes?initial=true", "text/event-stream").await;
+    let mut lines = Stream::open(&client, "changes?initial=true", "application/x-ndjson").await;
+    let mut unread = Stream::open(&client, "changes?initial=true", "application/x-ndjson").await;
+    assert!(events.line().await.unwrap().starts_with("data: "));
+    let first = lines.json().await;
+    let limits = TenantLimits {
+        access: Access::Suspended,
+        ..TenantLimits::default()
+    };
+    client.member.tenant("acme", 1, limits).await;
+    let event = events.line().await.unwrap();
+    let data = event.strip_prefix("data: ").unwrap_or_else(|| panic!("not a data line: {event}"));
+    for end in [serde_json::from_str(data).unwrap(), lines.json().await, unread.json().await] {
+        assert_eq!((&end["type"], end.get("revision")), (&json!("end"), None), "{end}");
+        assert_eq!(end["initial"], true);
+    }
+    assert_eq!(events.line().await, None);
+    assert_eq!((&first["key"], &first["initial"]), (&json!("a"), &json!(true)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_over_an_expired_record_is_preceded_by_its_expire() {
+    let client = Client::levelled().await;
+    let rare_sweeps = kvfleet_api::admin::Settings {
+        sweep_interval_ms: 3_600_000,
+        ..Default::default()
+    };
+    client.member.settings(rare_sweeps).await;
+    let begin = client.put("live", "1").await.revision();
+    let write = async |ttl: &str| {
+        let operations = json!([
+            {"op": "create", "key": "lock", "value": "v", "ttl": ttl},
+            {"op": "add", "key": "counter", "add": 1, "ttl": ttl},
+            {"op": "push", "key": "list", "values": ["x"], "ttl": ttl},
+        ]);
+        client.post("batch", json!({"ops": operations})).await.status
+    };
+    assert_eq!(write("1s").await, 200);
+    let rewritten = async { while write("1h").await != 200 {} };
+    tokio::time::timeout(LIMIT, rewritten).await.unwrap();
+    client.put("live", "2").await;
+
+    let all = told(&client.ask(&format!("GET changes?since={begin}")).await);
+    let types = |key: &str| -> Vec<&str> { all.iter().filter(|one| one.1 == key).map(|one| one.0.as_str()).collect() };
+    for key in ["lock", "counter", "list"] {
+        assert_eq!(types(key), ["put", "expire", "put"], "{key}");
+    }
+    assert_eq!(types("live"), ["put"]);
+    assert!(all.is_sorted_by_key(|change| change.2), "{all:?}");
+    assert_eq!(client.member.app.latest().changes().of(crate::state::ChangeKind::Expire), 3);
+    // A consumer that stops after any event and resumes from its revision misses nothing.
+    for (position, (.., revision)) in all.iter().enumerate() {
+        let rest = told(&client.ask(&format!("GET changes?since={revision}&timeout=0s")).await);
+        assert!(rest.ends_with(&all[position + 1..]), "after {revision}: {rest:?}");
+    }
+    for limit in [1, 2, 3] {
+        let (mut paged, mut since) = (Vec::new(), begin);
+        while paged.len() < all.len() {
+            let page = client.ask(&format!("GET changes?since={since}&limit={limit}&timeout=0s")).await;
+            assert!((1..=limit.max(2)).contains(&told(&page).len()), "{:?}", page.body);
+            paged.extend(told(&page));
+            since = page.json()["revision"].as_u64().unwrap();
+        }
+        assert_eq!(paged, all, "limit={limit}");
+    }
+    let mut stream = Stream::open(&client, &format!("changes?since={begin}"), "application/x-ndjson").await;
+    assert_eq!(stream.json().await["type"], "bookmark");
+    for (kind, key, _) in &all {
+        let change = stream.json().await;
+        assert_eq!((&change["type"], &change["key"]), (&json!(kind), &json!(key)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_escape_unicode_line_separators() {
+    let client = Client::levelled().await;
+    let text = "a\u{2028}b\u{2029}c\u{85}d\u{2027}\u{a0}";
+    let begin = client.put("z", "1").await.revision();
+    let record = json!({"key": text, "value": {"text": text}, "meta": {"note": text}});
+    assert_eq!(client.post("keys", record).await.status, 201);
+    for accept in ["application/x-ndjson", "text/event-stream"] {
+        for path in ["changes?initial=true".to_owned(), format!("changes?since={begin}")] {
+            let mut stream = Stream::open(&client, &path, accept).await;
+            let mut line = String::new();
+            while !line.contains("\"put\"") {
+                line = stream.line().await.unwrap();
+            }
+            assert!(!line.contains(['\u{2028}', '\u{2029}', '\u{85}']), "{accept} {path}: {line}");
+            let change: Value = serde_json::from_str(line.trim_start_matches("data: ")).unwrap();
+            let item = &change["item"];
+            for found in [&change["key"], &item["value"]["text"], &item["meta"]["note"]] {
+                assert_eq!(found, text);
+            }
+        }
+    }
 }

@@ -35,6 +35,7 @@ fn keep(group: &Group, home: &std::path::Path, begin: u64, end: u64) -> (history
             kind: ChangeKind::Delete,
             header: bytes::Bytes::new(),
             value: None,
+            replaces_expired: false,
         };
         writer.prepare(Changes {
             before: revision - 1,

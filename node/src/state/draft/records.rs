@@ -90,7 +90,13 @@ impl Draft {
             usage.bytes = usage.bytes.saturating_add(new.charge(key));
             usage.rows += 1;
         });
-        self.tell(tenant, key, ChangeKind::Put, (new.revision, header, value));
+        self.changes.push(Change {
+            revision: new.revision,
+            header,
+            value,
+            replaces_expired: old.is_some_and(|old| old.is_expired(self.tables.clock_ms)),
+            ..self.change(tenant, key, ChangeKind::Put)
+        });
     }
 
     /// Removes a record that a tenant deletes. The change has the last revision taken. `timestamp_ms` is that of the deletion.
@@ -149,19 +155,21 @@ impl Draft {
 
     /// It has the last revision taken.
     pub(super) fn tell_removal(&mut self, tenant: TenantId, key: &str, kind: ChangeKind) {
-        self.tell(tenant, key, kind, (self.tables.revision, Bytes::new(), None));
+        self.changes.push(self.change(tenant, key, kind));
     }
 
-    fn tell(&mut self, tenant: TenantId, key: &str, kind: ChangeKind, (revision, header, value): (u64, Bytes, Option<Bytes>)) {
-        self.changes.push(Change {
+    /// A change without a record, at the last revision taken.
+    fn change(&self, tenant: TenantId, key: &str, kind: ChangeKind) -> Change {
+        Change {
             tenant,
             key: key.into(),
-            revision,
+            revision: self.tables.revision,
             time_ms: self.tables.clock_ms,
             kind,
-            header,
-            value,
-        });
+            header: Bytes::new(),
+            value: None,
+            replaces_expired: false,
+        }
     }
 
     /// Takes a record's row in `ttl` away and its bytes off the counters; from those of the expired ones too, if it was counted there.

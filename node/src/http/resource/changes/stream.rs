@@ -1,5 +1,6 @@
 //! Changes as a stream. In: an open feed, and perhaps the wish for the records as they are before it. Out: a body that is made as its client
-//! reads: nothing is ready for one that does not. It ends with a word on why, and from where to go on.
+//! reads: nothing is ready for one that does not. Its last event gives the reason and, once the initial records are complete, the
+//! revision to resume from.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -102,7 +103,8 @@ pub(super) fn answer(call: &Call, feed: Feed, form: Form, records: Option<Record
 impl Stream {
     /// The next part of the body; none at its end.
     async fn piece(&mut self) -> Option<Bytes> {
-        let through = self.feed.through();
+        // A client that resumed from a revision would never get the remaining initial records.
+        let resume = (!matches!(self.next, Next::Records(_))).then(|| self.feed.through());
         let made = match std::mem::replace(&mut self.next, Next::Changes) {
             Next::Records(records) => Box::pin(self.records(*records)).await,
             Next::Bookmark => Ok(self.bookmark()),
@@ -115,7 +117,7 @@ impl Stream {
             self.next = Next::Nothing;
             failure.0.trace_id.clone_from(&self.trace_id);
             let mut end = Vec::new();
-            change::write_end(&mut end, self.form, (through, self.port.app.now_ms()), &failure);
+            change::write_end(&mut end, self.form, resume, self.port.app.now_ms(), &failure);
             end.into()
         }))
     }

@@ -20,6 +20,7 @@ use serde::Serialize;
 
 use self::command::Readable;
 use crate::{
+    json::OneLine,
     log::{Inspected, Inspection, LogId, OpenError},
     raft::Logged,
     state::Proposal,
@@ -177,7 +178,7 @@ pub fn write(data_dir: &Path, range: RangeInclusive<u64>, values: bool, out: &mu
 }
 
 fn put(out: &mut impl Write, line: &Line) -> Result<(), DumpError> {
-    serde_json::to_writer(&mut *out, line).map_err(|error| DumpError::Output(error.into()))?;
+    serde_json::to_writer(OneLine(&mut *out), line).map_err(|error| DumpError::Output(error.into()))?;
     out.write_all(b"\n").map_err(DumpError::Output)
 }
 

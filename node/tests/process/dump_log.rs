@@ -10,7 +10,9 @@ fn what_was_written_is_in_the_log_and_damage_is_told_with_file_and_byte() {
     let dump = || kvnode(&["dump-log", "--values", "--data-dir", data.to_str().expect("text")]);
     let mut member = Member::dev(logs.path(), "a", &[]);
     let (address, demo) = member.demo();
-    let put = demo.ask(address, "PUT", "keys/found", &[], b"again").expect("an answer");
+    let put = demo
+        .ask(address, "PUT", "keys/found", &[], "again\u{2028}".as_bytes())
+        .expect("an answer");
     assert_eq!(put.status, 201);
 
     let running = dump();
@@ -27,7 +29,8 @@ fn what_was_written_is_in_the_log_and_damage_is_told_with_file_and_byte() {
         .map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON in every line"))
         .find(|line| line["writes"][0]["command"]["operations"][0]["key"] == "found")
         .expect("the put");
-    assert_eq!(found["writes"][0]["command"]["operations"][0]["value"], "again");
+    assert_eq!(found["writes"][0]["command"]["operations"][0]["value"], "again\u{2028}");
+    assert!(!lines.contains('\u{2028}'), "some readers split lines at it");
     let last = lines.lines().last().expect("a last line");
     assert!(last.starts_with(r#"{"record":"end","vote":{"term":"#), "{last}");
 

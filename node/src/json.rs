@@ -26,9 +26,25 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure
         failure.pointer(pointer)
     };
     let value = serde_path_to_error::deserialize(Objects(&mut deserializer))
-        .map_err(|error| refuse(error.inner().to_string(), pointer(error.path())))?;
-    deserializer.end().map_err(|error| refuse(error.to_string(), String::new()))?;
+        .map_err(|error| refuse(describe(error.inner(), body), pointer(error.path())))?;
+    deserializer.end().map_err(|error| refuse(describe(&error, body), String::new()))?;
     Ok(value)
+}
+
+/// The parser's message, with the cause where it is one that people and tools often produce.
+fn describe(error: &serde_json::Error, body: &[u8]) -> String {
+    let line = body.split(|byte| *byte == b'\n').nth(error.line().saturating_sub(1));
+    let rest = line.and_then(|line| line.get(error.column().saturating_sub(1)..));
+    let cause = match rest.unwrap_or_default() {
+        _ if body.trim_ascii().is_empty() => return "it is empty; send a JSON document".to_owned(),
+        _ if !error.is_syntax() => return error.to_string(),
+        [b'N', b'a', b'N', ..] | [b'I', b'n', b'f', ..] => "JSON has no NaN or Infinity: write null or a string",
+        [b'/', b'/' | b'*', ..] | [b'#', ..] => "JSON has no comments: remove it",
+        [b'`', ..] => "remove the Markdown fence",
+        [b'\'', ..] | [0xe2, 0x80, 0x9c | 0x9d, ..] => "JSON needs straight double quotes",
+        _ => return error.to_string(),
+    };
+    format!("{error}; {cause}")
 }
 
 /// What a member at this place cannot mean.

@@ -86,6 +86,22 @@ async fn other_encodings_are_named() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn common_syntax_errors_are_named() {
+    let client = Client::new().await;
+    for (body, named) in [
+        ("", "empty"),
+        ("{\n\"key\":\"a\",\n\"value\": NaN}", "NaN"),
+        (r#"{"key":"a","value":[-Infinity]}"#, "Infinity"),
+        ("// note\n{}", "comments"),
+        ("```json\n{}\n```", "Markdown"),
+        ("{'key':'a'}", "double quotes"),
+    ] {
+        let problem = client.call("POST", "keys", &[], body).await.problem();
+        assert!(problem.status == 400 && problem.detail.contains(named), "{body}: {problem:?}");
+    }
+}
+
 /// `serde_json::Value` is the strict parser here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_json_value_that_strict_parsers_reject_comes_as_base64() {

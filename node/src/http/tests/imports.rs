@@ -69,6 +69,7 @@ async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
     let in_an_hour = client.member.app.now_ms() + 3_600_000;
     for (mut line, seconds) in [
         (json!({"ttl_seconds": 60}), 30..=60),
+        (json!({"ttl_seconds": 60.0}), 30..=60),
         (json!({"ttl_seconds": 60, "expires_at": null}), 30..=60),
         (json!({"ttl_seconds": null, "ttl": "1m"}), 30..=60),
         (json!({"ttl_seconds": 60, "expires_at": in_an_hour}), 3_500..=3_601),

@@ -135,7 +135,10 @@ impl<'b> SentRecord<'b> {
     fn effective_ttl(&self, now_ms: u64) -> Result<Option<&'b RawValue>, Failure> {
         match (not_null(self.ttl), not_null(self.ttl_seconds), not_null(self.expires_at)) {
             (Some(_), Some(_), _) => Err(invalid("/ttl_seconds", "give `ttl` or `ttl_seconds`, not both")),
-            (None, seconds @ Some(_), None) => {
+            (None, Some(seconds), None) => {
+                // pandas writes whole numbers with a fraction in a column that has nulls.
+                let whole = seconds.get().strip_suffix(".0");
+                let seconds = whole.and_then(|digits| serde_json::from_str(digits).ok()).or(Some(seconds));
                 lifetime(seconds, None, "", now_ms).map_err(|failure| failure.pointer("/ttl_seconds"))?;
                 Ok(seconds)
             }

@@ -735,8 +735,11 @@ spec:
                 properties:
                   digest:
                     description: 'The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.'
-                    pattern: ^sha256:[0-9a-f]{64}$
+                    maxLength: 512
                     type: string
+                    x-kubernetes-validations:
+                    - message: 'image.digest must be `sha256:` and 64 lower-case hexadecimal digits: copy the part of the image reference after `@`'
+                      rule: self.matches('^sha256:[0-9a-f]{64}$')
                   pullPolicy:
                     description: 'When a node fetches the image. Default: the chart''s `node.image.pullPolicy`, which is IfNotPresent.'
                     enum:
@@ -763,15 +766,21 @@ spec:
                     description: 'The repository, without a tag. Default: that of the operator''s node image when the cluster is made. A running cluster keeps its own.'
                     maxLength: 255
                     minLength: 1
-                    pattern: ^[a-zA-Z0-9][a-zA-Z0-9._:/-]*$
                     type: string
                   tag:
                     description: 'The tag. Default: that of the operator''s node image when the cluster is made. A running cluster keeps its own.'
                     maxLength: 128
                     minLength: 1
-                    pattern: ^[a-zA-Z0-9_][a-zA-Z0-9._-]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: 'image.tag must be a tag alone, such as 1.2.3, of letters, digits, `_`, `.` and `-`: the rest goes into image.repository and image.digest'
+                      rule: self.matches('^[a-zA-Z0-9_][a-zA-Z0-9._-]*$')
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .repository
+                  message: 'image.repository must be a repository alone, in lower case and without a scheme, such as registry.example.com/team/kvfleet-node: a tag goes into image.tag, and a digest into image.digest'
+                  optionalOldSelf: true
+                  rule: '!has(self.repository) || self.repository.matches(''^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*$'') || (has(self.digest) && !has(self.tag) && self.repository.matches(''^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*:[a-zA-Z0-9_][a-zA-Z0-9._-]*$'')) || (oldSelf.hasValue() && oldSelf.value() == self)'
               inheritedMetadata:
                 description: 'Labels and annotations of every object that is made for the cluster: pods, volume claims and Secrets too. A change restarts no member.'
                 properties:
@@ -789,7 +798,6 @@ spec:
                   labels:
                     additionalProperties:
                       maxLength: 63
-                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                       type: string
                     description: 'Labels, such as a team or a cost center. `podLabels` and `service.labels` take precedence. Default: none.'
                     maxProperties: 32
@@ -797,6 +805,8 @@ spec:
                     x-kubernetes-validations:
                     - message: 'inheritedMetadata.labels has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
                       rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'inheritedMetadata.labels has a malformed value: write letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit'
+                      rule: self.all(key, self[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'))
                     - message: 'inheritedMetadata.labels may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: objects are found by them, so choose other keys'
                       rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
                 type: object
@@ -839,7 +849,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                   scanItems:
                     default: 100
                     description: How many records a page of a scan holds when the request names no `limit`, from 1 to 1000. Default 100.
@@ -1356,8 +1366,12 @@ spec:
                 format: int32
                 type: integer
                 x-kubernetes-validations:
+                - message: 'replicas must be 1, 3, 5 or 7: to stop all members and keep the data, set maintenance.hibernated to true'
+                  rule: self >= 1
+                - message: 'replicas must be 1, 3, 5 or 7: for more capacity, raise shards'
+                  rule: self <= 7
                 - message: 'replicas must be 1, 3, 5 or 7: an even number needs a larger majority and survives no more failures'
-                  rule: self in [1, 3, 5, 7]
+                  rule: self < 1 || self > 7 || self % 2 == 1
               replication:
                 default:
                   compressAbove: 4Ki
@@ -1378,7 +1392,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('32Mi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''32Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''32Mi'')) <= 0)'
                   electionTimeout:
                     default: 900ms
                     description: |-
@@ -1418,19 +1432,59 @@ spec:
                 properties:
                   limits:
                     additionalProperties:
-                      pattern: ^[0-9]+(\.[0-9]+)?([numkMGTPE]|[KMGTPE]i|[eE][0-9]+)?$
                       x-kubernetes-int-or-string: true
                     description: 'What a member may use at most, such as `memory: 1Gi`. Default: no bound.'
                     maxProperties: 16
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'resources.limits must hold quantities: write memory as 512Mi or 1Gi (not 1GB), and cpu as 500m or 2'
+                      optionalOldSelf: true
+                      rule: self.all(name, type(self[name]) == int || isQuantity(self[name])) || (oldSelf.hasValue() && oldSelf.value() == self)
+                    - message: 'resources.limits names an unknown resource: write cpu, memory or ephemeral-storage; the volume''s size is storage.size'
+                      optionalOldSelf: true
+                      rule: self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/')) || (oldSelf.hasValue() && oldSelf.value() == self)
+                    - message: 'resources.limits.memory must be at least 8Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                      optionalOldSelf: true
+                      rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''8Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
+                    - message: 'resources.limits.ephemeral-storage must be at least 8Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                      optionalOldSelf: true
+                      rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''8Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
+                    - message: 'resources.limits.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
+                      optionalOldSelf: true
+                      rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
                   requests:
                     additionalProperties:
-                      pattern: ^[0-9]+(\.[0-9]+)?([numkMGTPE]|[KMGTPE]i|[eE][0-9]+)?$
                       x-kubernetes-int-or-string: true
                     description: 'What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit, or without one 20m and 64Mi.'
                     maxProperties: 16
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'resources.requests must hold quantities: write memory as 512Mi or 1Gi (not 1GB), and cpu as 500m or 2'
+                      optionalOldSelf: true
+                      rule: self.all(name, type(self[name]) == int || isQuantity(self[name])) || (oldSelf.hasValue() && oldSelf.value() == self)
+                    - message: 'resources.requests names an unknown resource: write cpu, memory or ephemeral-storage; the volume''s size is storage.size'
+                      optionalOldSelf: true
+                      rule: self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/')) || (oldSelf.hasValue() && oldSelf.value() == self)
+                    - message: 'resources.requests.memory must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                      optionalOldSelf: true
+                      rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
+                    - message: 'resources.requests.ephemeral-storage must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                      optionalOldSelf: true
+                      rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
+                    - message: 'resources.requests.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
+                      optionalOldSelf: true
+                      rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
                 type: object
+                x-kubernetes-validations:
+                - message: 'resources.requests.cpu is above resources.limits.cpu: lower the request, or raise the limit'
+                  optionalOldSelf: true
+                  rule: '!has(self.requests) || !has(self.limits) || !(''cpu'' in self.requests) || !(''cpu'' in self.limits) || !isQuantity(string(self.requests[''cpu''])) || !isQuantity(string(self.limits[''cpu''])) || quantity(string(self.requests[''cpu''])).compareTo(quantity(string(self.limits[''cpu'']))) <= 0 || (oldSelf.hasValue() && oldSelf.value() == self)'
+                - message: 'resources.requests.memory is above resources.limits.memory: lower the request, or raise the limit'
+                  optionalOldSelf: true
+                  rule: '!has(self.requests) || !has(self.limits) || !(''memory'' in self.requests) || !(''memory'' in self.limits) || !isQuantity(string(self.requests[''memory''])) || !isQuantity(string(self.limits[''memory''])) || quantity(string(self.requests[''memory''])).compareTo(quantity(string(self.limits[''memory'']))) <= 0 || (oldSelf.hasValue() && oldSelf.value() == self)'
+                - message: 'resources.requests.ephemeral-storage is above resources.limits.ephemeral-storage: lower the request, or raise the limit'
+                  optionalOldSelf: true
+                  rule: '!has(self.requests) || !has(self.limits) || !(''ephemeral-storage'' in self.requests) || !(''ephemeral-storage'' in self.limits) || !isQuantity(string(self.requests[''ephemeral-storage''])) || !isQuantity(string(self.limits[''ephemeral-storage''])) || quantity(string(self.requests[''ephemeral-storage''])).compareTo(quantity(string(self.limits[''ephemeral-storage'']))) <= 0 || (oldSelf.hasValue() && oldSelf.value() == self)'
               service:
                 default:
                   type: ClusterIP
@@ -1468,7 +1522,6 @@ spec:
                   labels:
                     additionalProperties:
                       maxLength: 63
-                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                       type: string
                     description: 'Labels of the Service. Default: none.'
                     maxProperties: 32
@@ -1476,6 +1529,8 @@ spec:
                     x-kubernetes-validations:
                     - message: 'service.labels has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
                       rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: 'service.labels has a malformed value: write letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit'
+                      rule: self.all(key, self[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'))
                     - message: 'service.labels may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: objects are found by them, so choose other keys'
                       rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
                   loadBalancerClass:
@@ -1487,10 +1542,12 @@ spec:
                     description: 'The networks that the load balancer lets in, such as `10.0.0.0/8`. Default: all.'
                     items:
                       maxLength: 49
-                      pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
                       type: string
                     maxItems: 64
                     type: array
+                    x-kubernetes-validations:
+                    - message: 'service.loadBalancerSourceRanges must hold networks in CIDR notation: write 10.0.0.0/8, or 192.0.2.1/32 for one address'
+                      rule: self.all(range, range.matches('^[0-9a-fA-F:.]+/[0-9]{1,3}$'))
                   type:
                     default: ClusterIP
                     description: 'How the Service is reached: ClusterIP from inside the Kubernetes cluster only, NodePort on every node, LoadBalancer through the provider''s balancer. Default ClusterIP.'
@@ -1567,7 +1624,7 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                          rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                          rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                     required:
                     - max
                     type: object
@@ -1620,7 +1677,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('64Mi')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                   storageClassName:
                     description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
                     maxLength: 253
@@ -1642,7 +1699,7 @@ spec:
                   rule: self.engine != 'memory' || (self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')
                 - fieldPath: .size
                   message: 'storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it'
-                  rule: self.engine != 'memory' || !(string(self.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.size))) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
+                  rule: self.engine != 'memory' || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
                 - fieldPath: .size
                   message: 'storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want'
                   rule: self.engine != 'memory' || quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) <= 0
@@ -1651,7 +1708,7 @@ spec:
                   rule: self.engine != 'memory' || !has(self.autoGrow)
                 - fieldPath: .autoGrow.max
                   message: 'storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out'
-                  rule: '!has(self.autoGrow) || !(string(self.size).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.size))) || !(string(self.autoGrow.max).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.autoGrow.max))) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
+                  rule: '!has(self.autoGrow) || !isQuantity(string(self.size)) || !isQuantity(string(self.autoGrow.max)) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
               tenancy:
                 description: Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
                 properties:
@@ -1733,7 +1790,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1760,13 +1817,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1782,7 +1839,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1798,7 +1855,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1852,7 +1909,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1879,13 +1936,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1901,7 +1958,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1917,7 +1974,7 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -2472,10 +2529,10 @@ spec:
         x-kubernetes-validations:
         - fieldPath: .spec.resources
           message: 'resources.requests.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.requests) || !('memory' in self.spec.resources.requests) || !isQuantity(string(self.spec.storage.size)) || quantity(string(self.spec.resources.requests['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
         - fieldPath: .spec.resources
           message: 'resources.limits.memory must be at least storage.size and 512Mi with storage.engine memory, because the data counts to the pod''s memory: raise it, or leave it out'
-          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !(string(self.spec.storage.size).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
+          rule: self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.limits) || !('memory' in self.spec.resources.limits) || !isQuantity(string(self.spec.storage.size)) || quantity(string(self.spec.resources.limits['memory'])).compareTo(quantity(string(self.spec.storage.size)).add(quantity('512Mi'))) >= 0
         - fieldPath: .spec.maintenance.fencedMembers
           message: 'maintenance.fencedMembers must name fewer than half of replicas, so that a majority serves: name fewer pods'
           rule: '!has(self.spec.maintenance.fencedMembers) || size(self.spec.maintenance.fencedMembers) * 2 < self.spec.replicas'
@@ -2488,7 +2545,7 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more'
           reason: FieldValueForbidden
-          rule: '!(string(self.spec.storage.size).matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(string(self.spec.storage.size))) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
+          rule: '!isQuantity(string(self.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
         - message: 'metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending with a letter or digit, because the names of pods and Services are made from it'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
         - message: 'metadata.name may not end in -peers, -primary or -s and a number: another cluster''s Services and pods may have that name'

@@ -33,7 +33,7 @@ pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
-pub use pods::{Resources, Spread};
+pub use pods::{MAX_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use rollout::{KnownImage, Restarting, Rollout, Stuck, Template, Window};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
@@ -138,10 +138,7 @@ pub struct KvClusterSpec {
     /// Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are
     /// added and removed one at a time. The volumes of removed members are deleted, unless `storage.retention.whenScaled` is Retain.
     #[serde(default = "three_replicas")]
-    #[schemars(extend("x-kubernetes-validations" = rules::rule(
-        "self in [1, 3, 5, 7]",
-        "replicas must be 1, 3, 5 or 7: an even number needs a larger majority and survives no more failures",
-    )))]
+    #[schemars(extend("x-kubernetes-validations" = replicas_rules()))]
     pub replicas: i32,
 
     /// The image of the members. Default: the operator's node image when the cluster is made.
@@ -149,6 +146,7 @@ pub struct KvClusterSpec {
     /// A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A change
     /// restarts the members, one at a time.
     #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[schemars(extend("x-kubernetes-validations" = image::repository_rules()))]
     pub image: Image,
 
     /// Where members keep their data.
@@ -156,6 +154,7 @@ pub struct KvClusterSpec {
 
     /// Processor and memory that each member asks for. Default: requests of 20m and 64Mi, and no limit.
     #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[schemars(extend("x-kubernetes-validations" = pods::resource_rules()))]
     pub resources: Resources,
 
     /// Whether the members of a shard run on different nodes where possible (Preferred) or always (Required). Default Preferred.
@@ -294,6 +293,22 @@ fn shards_rules() -> Rules {
     let message =
         "shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster";
     [bounded, rules::transition("self >= oldSelf", message)].concat()
+}
+
+fn replicas_rules() -> Rules {
+    let rule = |rule, advice| rules::rule(rule, &format!("replicas must be 1, 3, 5 or 7: {advice}"));
+    [
+        rule(
+            "self >= 1",
+            "to stop all members and keep the data, set maintenance.hibernated to true",
+        ),
+        rule("self <= 7", "for more capacity, raise shards"),
+        rule(
+            "self < 1 || self > 7 || self % 2 == 1",
+            "an even number needs a larger majority and survives no more failures",
+        ),
+    ]
+    .concat()
 }
 
 fn one_shard() -> i32 {

@@ -19,6 +19,9 @@ pub const LABEL_ROLE: &str = "kvfleet.dev/role";
 pub const LABEL_CLUSTER_ID: &str = "kvfleet.dev/cluster-id";
 /// The label of a credentials Secret with the name of its Tenant's KvCluster.
 pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
+/// The label that the operator adds to a RoleBinding or StatefulSet after creating it. The chart's policies admit a restored object with this
+/// label before its KvCluster or Tenant exists, and forbid the operator to create one.
+pub const LABEL_ADMITTED: &str = "kvfleet.dev/admitted";
 
 /// The annotation of a volume claim whose shard has been formed.
 pub const ANNOTATION_FORMED: &str = "kvfleet.dev/formed";
@@ -157,6 +160,12 @@ impl ClusterNames {
     /// The immutable ConfigMap with the members' file, named by the hash of its content.
     pub fn config_map(&self, hash: &str) -> String {
         format!("{}-{hash}", self.cluster)
+    }
+
+    /// Whether `name` has the form of [`Self::config_map`].
+    pub fn is_config_map(&self, name: &str) -> bool {
+        let hash = name.strip_prefix(&self.config_map(""));
+        hash.is_some_and(|hash| hash.len() == 16 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()))
     }
 
     /// The Secret with the authority's certificate and key, for the operator only.

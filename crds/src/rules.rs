@@ -26,6 +26,23 @@ pub(crate) fn transition(rule: &str, message: &str) -> Rules {
     vec![Rule::new(rule).message(message).reason(Reason::FieldValueForbidden)]
 }
 
+/// A rule that is stricter than in an earlier release. It passes while the value is unchanged, so a stored object stays editable.
+/// Kubernetes' own ratcheting is not enough: in 1.30 it does not cover writes of status.
+pub(crate) fn ratcheted(rule: &str, message: &str) -> Rules {
+    unless_stored(rule, "oldSelf.value() == self", message)
+}
+
+/// As [`ratcheted`], for one entry of a map. It passes if the entry is absent.
+pub(crate) fn ratcheted_entry(key: &str, rule: &str, message: &str) -> Rules {
+    let unchanged = format!("'{key}' in oldSelf.value() && oldSelf.value()['{key}'] == self['{key}']");
+    unless_stored(&format!("!('{key}' in self) || {rule}"), &unchanged, message)
+}
+
+fn unless_stored(rule: &str, unchanged: &str, message: &str) -> Rules {
+    let rule = format!("{rule} || (oldSelf.hasValue() && {unchanged})");
+    vec![Rule::new(rule).message(message).optional_old_self(true)]
+}
+
 /// The optional `field` of an object may not change, appear or disappear.
 pub(crate) fn fixed(field: &str, message: &str) -> Rules {
     let rule = format!("has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})");
@@ -34,16 +51,16 @@ pub(crate) fn fixed(field: &str, message: &str) -> Rules {
 
 /// Whether what this expression names is well formed: the rules between fields leave others to the field's own rule.
 pub(crate) fn is_quantity(expression: &str) -> String {
-    format!("(string({expression}).matches(r'{QUANTITY}') && isQuantity(string({expression})))")
+    format!("isQuantity(string({expression}))")
 }
 
 /// The quantity `field` is whole, and lies between `least` and `most`.
 pub(crate) fn quantity(field: &str, least: &str, most: &str) -> Rules {
+    // Each conversion to a string and each parse counts against the API server's cost budget.
+    let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{least}')) >= 0 && q.compareTo(quantity('{most}')) <= 0)");
+    let integer = format!("int(self) >= quantity('{least}').asInteger() && int(self) <= quantity('{most}').asInteger()");
     rule(
-        &format!(
-            "{} && quantity(string(self)).compareTo(quantity('{least}')) >= 0 && quantity(string(self)).compareTo(quantity('{most}')) <= 0",
-            is_quantity("self")
-        ),
+        &format!("type(self) == int ? {integer} : self.matches(r'{QUANTITY}') && isQuantity(self) && {parsed}"),
         &format!("{field} must be a whole number of bytes from {least} to {most}, with a unit if you like: 65536, 64Ki, 10Gi"),
     )
 }

@@ -69,19 +69,18 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
         description = "Keys in use, in steps of 1% of the quota",
         json_path = ".status.usage.keys"
     ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        description = "Why the tenant is ready or not",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Endpoint",
         type_ = "string",
         description = "The tenant's URL inside the Kubernetes cluster",
         json_path = ".status.endpoint",
-        priority = 1
-    ),
-    printcolumn(
-        name = "Reason",
-        type_ = "string",
-        description = "Why the tenant is ready or not",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
         priority = 1
     )
 )]
@@ -155,7 +154,9 @@ pub struct TenantSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
     /// The KvCluster's name.
-    #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
+    #[schemars(length(min = 1, max = 40), extend("x-kubernetes-validations" = rules::ratcheted("self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
+        "clusterRef.name must be the name of a KvCluster, such as prod: lower-case letters, digits and `-`; its namespace goes into clusterRef.namespace",
+    )))]
     pub name: String,
 
     /// The KvCluster's namespace. Default: the Tenant's own.
@@ -195,7 +196,7 @@ pub enum Eviction {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Credentials {
-    /// The Secret that receives the tenant's name, endpoint and token. It must not exist already. Default: the Tenant's name
+    /// The Secret that receives the tenant's name, endpoint and token. A Secret of another owner is left alone. Default: the Tenant's name
     /// followed by `-kv-credentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules::rule(

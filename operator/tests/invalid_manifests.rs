@@ -130,3 +130,21 @@ async fn the_scale_subresource_is_held_to_the_same_rules() -> Result<()> {
         other => bail!("expected a refusal, got {other:?}"),
     }
 }
+
+#[tokio::test]
+async fn unusual_values_that_can_run_are_accepted() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    let digest = format!("sha256:{}", "0".repeat(64));
+    for mut spec in [
+        json!({ "image": { "repository": "Registry.example.org:5000/a__b/kv-node.x" } }),
+        json!({ "image": { "repository": "localhost:5000/kvnode", "tag": "20261225" } }),
+        json!({ "image": { "repository": "kvnode:1.0", "digest": digest } }),
+        json!({ "resources": { "requests": { "cpu": 2, "memory": "0.5Gi" }, "limits": { "cpu": "2000m", "memory": 1_073_741_824 } } }),
+        json!({ "resources": { "limits": { "memory": "0", "example.org/device": 1, "hugepages-2Mi": "2Mi" } } }),
+    ] {
+        spec["storage"] = json!({ "size": "1Gi" });
+        let cluster = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "prod" }, "spec": spec });
+        submit(&place, &cluster).await.with_context(|| spec.to_string())?;
+    }
+    Ok(())
+}

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::rules::{self, Rules};
+
 /// The container image of the members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -10,18 +12,24 @@ pub struct Image {
     /// The repository, without a tag. Default: that of the operator's node image when the cluster is made. A
     /// running cluster keeps its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 255), regex(pattern = r"^[a-zA-Z0-9][a-zA-Z0-9._:/-]*$"))]
+    #[schemars(length(min = 1, max = 255))]
     pub repository: Option<String>,
 
     /// The tag. Default: that of the operator's node image when the cluster is made. A running cluster keeps
     /// its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 128), regex(pattern = r"^[a-zA-Z0-9_][a-zA-Z0-9._-]*$"))]
+    #[schemars(length(min = 1, max = 128), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^[a-zA-Z0-9_][a-zA-Z0-9._-]*$')",
+        "image.tag must be a tag alone, such as 1.2.3, of letters, digits, `_`, `.` and `-`: the rest goes into image.repository and image.digest",
+    )))]
     pub tag: Option<String>,
 
     /// The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = r"^sha256:[0-9a-f]{64}$"))]
+    #[schemars(length(max = 512), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^sha256:[0-9a-f]{64}$')",
+        "image.digest must be `sha256:` and 64 lower-case hexadecimal digits: copy the part of the image reference after `@`",
+    )))]
     pub digest: Option<String>,
 
     /// When a node fetches the image. Default: the chart's `node.image.pullPolicy`, which is IfNotPresent.
@@ -40,6 +48,21 @@ impl Image {
     pub fn names_version(&self) -> bool {
         self.tag.is_some() || self.digest.is_some()
     }
+}
+
+/// An optional registry with an optional port, and a path in lower case, as container runtimes parse it.
+const REPOSITORY: &str = "^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*";
+
+/// `repository: name:tag` is accepted beside a digest and without `tag`, because that makes a valid reference.
+pub(super) fn repository_rules() -> Rules {
+    let is_pinned = "has(self.digest) && !has(self.tag)";
+    let rule = format!(
+        "!has(self.repository) || self.repository.matches('{REPOSITORY}$') \
+         || ({is_pinned} && self.repository.matches('{REPOSITORY}:[a-zA-Z0-9_][a-zA-Z0-9._-]*$'))"
+    );
+    let message = "image.repository must be a repository alone, in lower case and without a scheme, such as registry.example.com/team/kvfleet-node: \
+                   a tag goes into image.tag, and a digest into image.digest";
+    rules::at("repository", rules::ratcheted(&rule, message))
 }
 
 /// When a node fetches an image.

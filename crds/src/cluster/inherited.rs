@@ -27,7 +27,7 @@ pub struct InheritedMetadata {
 }
 
 pub(super) fn label_value() -> serde_json::Value {
-    serde_json::json!({ "type": "string", "maxLength": 63, "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$" })
+    serde_json::json!({ "type": "string", "maxLength": 63 })
 }
 
 pub(super) fn label_rules(field: &str) -> Rules {
@@ -39,7 +39,11 @@ pub(super) fn label_rules(field: &str) -> Rules {
              objects are found by them, so choose other keys"
         ),
     );
-    [well_formed(field), unreserved].concat()
+    let values = rules::rule(
+        "self.all(key, self[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'))",
+        &format!("{field} has a malformed value: write letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit"),
+    );
+    [well_formed(field), values, unreserved].concat()
 }
 
 fn annotation_rules() -> Rules {

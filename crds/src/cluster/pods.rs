@@ -16,12 +16,12 @@ use crate::rules::{self, Rules};
 pub struct Resources {
     /// What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit, or without one 20m and 64Mi.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "amounts")]
+    #[schemars(schema_with = "amounts", extend("x-kubernetes-validations" = amount_rules("requests")))]
     pub requests: BTreeMap<String, Quantity>,
 
     /// What a member may use at most, such as `memory: 1Gi`. Default: no bound.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "amounts")]
+    #[schemars(schema_with = "amounts", extend("x-kubernetes-validations" = amount_rules("limits")))]
     pub limits: BTreeMap<String, Quantity>,
 }
 
@@ -37,16 +37,64 @@ impl Resources {
     }
 }
 
-/// Amounts by resource name. The pattern is that of a Kubernetes quantity: `500m` and `1.5` make sense for processors.
+/// Amounts by resource name, as Kubernetes quantities.
 fn amounts(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 16,
-        "additionalProperties": {
-            "x-kubernetes-int-or-string": true,
-            "pattern": r"^[0-9]+(\.[0-9]+)?([numkMGTPE]|[KMGTPE]i|[eE][0-9]+)?$",
-        },
+        "additionalProperties": { "x-kubernetes-int-or-string": true },
     })
+}
+
+/// The smallest limit of memory or ephemeral storage with which a member can start, in MiB. A limit of 0 means none.
+pub const MIN_LIMIT_MIB: u64 = 8;
+/// More cores than any node has.
+pub const MAX_CORES: u64 = 4_096;
+
+/// The rules of `resources.requests` or `resources.limits`. A malformed amount fails the first rule only. The API server's cost
+/// estimate assumes amounts of 3 MiB, so a regular expression over all entries would exceed its budget.
+fn amount_rules(part: &str) -> Rules {
+    let well_formed = rules::ratcheted(
+        "self.all(name, type(self[name]) == int || isQuantity(self[name]))",
+        &format!("resources.{part} must hold quantities: write memory as 512Mi or 1Gi (not 1GB), and cpu as 500m or 2"),
+    );
+    let known = rules::ratcheted(
+        "self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/'))",
+        &format!("resources.{part} names an unknown resource: write cpu, memory or ephemeral-storage; the volume's size is storage.size"),
+    );
+    let entry = |name: &str, holds: &str, message: &str| {
+        let amount = format!("string(self['{name}'])");
+        let rule = format!("!isQuantity({amount}) || [quantity({amount})].all(amount, {holds})");
+        rules::ratcheted_entry(name, &rule, &format!("resources.{part}.{name} {message}"))
+    };
+    let least = format!("{}Mi", if part == "limits" { MIN_LIMIT_MIB } else { 1 });
+    let bytes = |name| {
+        entry(
+            name,
+            &format!("amount.compareTo(quantity('{least}')) >= 0 || amount.compareTo(quantity('0')) == 0"),
+            &format!("must be at least {least}: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes"),
+        )
+    };
+    let cpu = entry(
+        "cpu",
+        &format!("amount.compareTo(quantity('0')) >= 0 && amount.compareTo(quantity('{MAX_CORES}')) <= 0"),
+        &format!("must be from 0 to {MAX_CORES} cores: write 500m for half a core, because 500M means 500 million cores"),
+    );
+    [well_formed, known, bytes("memory"), bytes("ephemeral-storage"), cpu].concat()
+}
+
+/// Kubernetes refuses a pod that requests more than its limit.
+pub(super) fn resource_rules() -> Rules {
+    let within_limit = |name: &str| {
+        let [request, limit] = ["requests", "limits"].map(|part| format!("string(self.{part}['{name}'])"));
+        let rule = format!(
+            "!has(self.requests) || !has(self.limits) || !('{name}' in self.requests) || !('{name}' in self.limits) \
+             || !isQuantity({request}) || !isQuantity({limit}) || quantity({request}).compareTo(quantity({limit})) <= 0"
+        );
+        let message = format!("resources.requests.{name} is above resources.limits.{name}: lower the request, or raise the limit");
+        rules::ratcheted(&rule, &message)
+    };
+    ["cpu", "memory", "ephemeral-storage"].map(within_limit).concat()
 }
 
 /// How strictly the members of a shard are kept apart.

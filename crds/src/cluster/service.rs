@@ -39,7 +39,10 @@ pub struct Service {
 
     /// The networks that the load balancer lets in, such as `10.0.0.0/8`. Default: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 49), regex(pattern = r"^[0-9a-fA-F:.]+/[0-9]{1,3}$")))]
+    #[schemars(length(max = 64), inner(length(max = 49)), extend("x-kubernetes-validations" = rules::rule(
+        "self.all(range, range.matches('^[0-9a-fA-F:.]+/[0-9]{1,3}$'))",
+        "service.loadBalancerSourceRanges must hold networks in CIDR notation: write 10.0.0.0/8, or 192.0.2.1/32 for one address",
+    )))]
     pub load_balancer_source_ranges: Vec<String>,
 
     /// Local keeps the address of a client from outside, Cluster lets every node take its traffic. Default Cluster.

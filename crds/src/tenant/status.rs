@@ -58,6 +58,11 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "CredentialsStatus")]
     pub credentials: Option<CredentialsStatus>,
+
+    /// The uid of an earlier Tenant of this namespace and name whose tokens stay valid. It is set after a restore, or after a deletion
+    /// that left the Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub predecessor_uid: Option<String>,
 }
 
 /// A tenant's quota, with defaults resolved.

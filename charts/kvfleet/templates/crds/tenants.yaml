@@ -38,17 +38,16 @@ spec:
       jsonPath: .status.usage.keys
       name: Keys
       type: integer
+    - description: Why the tenant is ready or not
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     - description: The tenant's URL inside the Kubernetes cluster
       jsonPath: .status.endpoint
       name: Endpoint
-      priority: 1
-      type: string
-    - description: Why the tenant is ready or not
-      jsonPath: .status.conditions[?(@.type=="Ready")].reason
-      name: Reason
       priority: 1
       type: string
     name: v1alpha1
@@ -77,8 +76,11 @@ spec:
                     description: The KvCluster's name.
                     maxLength: 40
                     minLength: 1
-                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: 'clusterRef.name must be the name of a KvCluster, such as prod: lower-case letters, digits and `-`; its namespace goes into clusterRef.namespace'
+                      optionalOldSelf: true
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') || (oldSelf.hasValue() && oldSelf.value() == self)
                   namespace:
                     description: |-
                       The KvCluster's namespace. Default: the Tenant's own.
@@ -120,7 +122,7 @@ spec:
                     - message: 'credentials.rotateEvery must be a duration from 10s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
                       rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10s') && duration(self) <= duration('87600h')
                   secretName:
-                    description: 'The Secret that receives the tenant''s name, endpoint and token. It must not exist already. Default: the Tenant''s name followed by `-kv-credentials`.'
+                    description: 'The Secret that receives the tenant''s name, endpoint and token. A Secret of another owner is left alone. Default: the Tenant''s name followed by `-kv-credentials`.'
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -162,7 +164,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                   maxFeeds:
                     description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                     format: int64
@@ -189,13 +191,13 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Ki')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                   maxValueSize:
                     description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('8Mi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                 type: object
               quota:
                 description: How much the tenant may store.
@@ -211,7 +213,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('0')) >= 0 && quantity(string(self)).compareTo(quantity('1Pi')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                 type: object
               rateLimit:
                 description: How much the tenant may send.
@@ -227,7 +229,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: (string(self).matches(r'^\d{1,18}([A-k]\w?\d?)?$') && isQuantity(string(self))) && quantity(string(self)).compareTo(quantity('1Ki')) >= 0 && quantity(string(self)).compareTo(quantity('1Ti')) <= 0
+                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                   requestsPerSecond:
                     description: |-
                       Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -371,6 +373,9 @@ spec:
                 description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
                 type: integer
+              predecessorUid:
+                description: The uid of an earlier Tenant of this namespace and name whose tokens stay valid. It is set after a restore, or after a deletion that left the Secret.
+                type: string
               quota:
                 description: The quota that the cluster holds for the tenant, with defaults resolved.
                 properties:

@@ -142,10 +142,59 @@ fn a_wrong_value_is_named() {
         ("serviceAccount.create=false", "serviceAccount.name"),
         ("metrics.port=8081", "health.port"),
         ("podMonitor.enabled=true,serviceMonitor.enabled=true", "choose one"),
+        ("image.repository=kvfleet-operator:dev", "a tag goes into image.tag"),
+        ("node.image.repository=kvfleet-node:dev", "a tag goes into node.image.tag"),
+        ("node.image.repository=example.org/Team/kvnode", "lower case"),
+        ("image.tag=kvfleet:1", "the tag alone"),
+        ("global.imageRegistry=https://example.org", "without a scheme"),
+        ("resources.limits.memory=256m", "256Mi"),
+        ("resources.limits.memory=256", "256Mi"),
+        ("resources.limits.memory=1GB", "1Gi"),
+        ("resources.requests.cpu=500M", "500m"),
     ] {
         let refusal = render(&["--set", values]).unwrap_err().to_string();
         assert!(refusal.contains(words), "{values}: {refusal}");
     }
+}
+
+fn operator_pod(objects: &[DynamicObject]) -> &Value {
+    &objects.iter().find(|object| kind(object) == "Deployment").unwrap().data["spec"]["template"]
+}
+
+#[test]
+fn numbers_and_booleans_become_text() -> Result<()> {
+    let set = "--set=image.tag=20261225,podLabels.build=20261225,podAnnotations.scrape=true,extraEnv[0].name=N,extraEnv[0].value=0";
+    let file = tempfile::NamedTempFile::new()?;
+    let values = format!("--values={}", file.path().display());
+    let yaml = "{image: {tag: 20261225}, podLabels: {build: 20261225}, podAnnotations: {scrape: true}, extraEnv: [{name: 'N', value: 0}]}";
+    std::fs::write(&file, yaml)?;
+    for argument in [set, &values] {
+        let objects = render(&[argument])?;
+        let (pod, container) = (operator_pod(&objects), &operator_pod(&objects)["spec"]["containers"][0]);
+        assert_eq!(container["image"], "localhost/kvfleet-operator:20261225");
+        assert_eq!(container["env"].as_array().unwrap().last().unwrap()["value"], "0");
+        assert_eq!(pod["metadata"]["labels"]["build"], "20261225");
+        assert_eq!(pod["metadata"]["annotations"]["scrape"], "true");
+    }
+    std::fs::write(&file, "image: {tag: 1.10}")?;
+    assert!(render(&[&values]).unwrap_err().to_string().contains("put it in quotes"));
+    Ok(())
+}
+
+#[test]
+fn a_parent_chart_switches_it_on_and_off() -> Result<()> {
+    let parent = tempfile::tempdir()?;
+    let manifest =
+        "{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [{name: kvfleet, version: '*', condition: kvfleet.enabled}]}";
+    std::fs::write(parent.path().join("Chart.yaml"), manifest)?;
+    std::fs::create_dir(parent.path().join("charts"))?;
+    std::os::unix::fs::symlink(CHART, parent.path().join("charts/kvfleet"))?;
+    for enabled in [true, false] {
+        let switch = format!("--set=kvfleet.enabled={enabled}");
+        let text = helm("release", &["template", "rendered", parent.path().to_str().unwrap(), &switch])?;
+        assert_eq!(text.contains("kind: Deployment"), enabled);
+    }
+    Ok(())
 }
 
 /// A right to write that is added without a policy fails here. What each policy lets through is tested in `policies.rs`.

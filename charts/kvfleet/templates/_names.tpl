@@ -31,13 +31,27 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* A scalar as text. Helm reads the numbers of a values file as floats, and would print 20261225 as 2.0261225e+07. */}}
+{{- define "kvfleet.text" -}}
+{{ if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
+{{- end }}
+
+{{/* A map as YAML whose values are all strings, as Kubernetes requires of labels and annotations. */}}
+{{- define "kvfleet.texts" -}}
+{{- $texts := dict -}}
+{{- range $key, $value := . -}}
+{{- $_ := set $texts $key (include "kvfleet.text" $value) -}}
+{{- end -}}
+{{ toYaml $texts }}
+{{- end }}
+
 {{/* The labels and annotations of an object. Takes root, and optionally labels and annotations of its own. */}}
 {{- define "kvfleet.metadata" -}}
 labels:
-  {{- merge (include "kvfleet.labels" .root | fromYaml) (.labels | default dict) .root.Values.commonLabels | toYaml | nindent 2 }}
+  {{- merge (include "kvfleet.labels" .root | fromYaml) (.labels | default dict) .root.Values.commonLabels | include "kvfleet.texts" | nindent 2 }}
 {{- with merge (dict) (.annotations | default dict) .root.Values.commonAnnotations }}
 annotations:
-  {{- toYaml . | nindent 2 }}
+  {{- include "kvfleet.texts" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
@@ -58,5 +72,5 @@ namespace: {{ include "kvfleet.namespace" .root | quote }}
 {{- with .root.Values.global.imageRegistry | default .image.registry -}}
 {{- $repository = printf "%s/%s" . (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") -}}
 {{- end -}}
-{{ $repository }}:{{ .image.tag | default .root.Chart.AppVersion }}{{ with .image.digest }}@{{ . }}{{ end }}
+{{ $repository }}:{{ include "kvfleet.text" .image.tag | default .root.Chart.AppVersion }}{{ with .image.digest }}@{{ . }}{{ end }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{/* Takes root and the pod's application label, which no value replaces. */}}
 {{- define "kvfleet.podLabels" -}}
 {{- $own := dict "app.kubernetes.io/name" .application "app.kubernetes.io/instance" .root.Release.Name -}}
-{{ merge $own .root.Values.podLabels .root.Values.commonLabels | toYaml }}
+{{ merge $own .root.Values.podLabels .root.Values.commonLabels | include "kvfleet.texts" }}
 {{- end }}
 
 {{- define "kvfleet.pod" -}}
@@ -12,10 +12,14 @@ enableServiceLinks: false
 automountServiceAccountToken: true
 securityContext:
   {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- range $field := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
 {{- with get $.Values $field }}
 {{ dict $field . | toYaml }}
 {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector:
+  {{- include "kvfleet.texts" . | nindent 2 }}
 {{- end }}
 {{- with .Values.extraVolumes }}
 volumes:
@@ -68,8 +72,12 @@ env:
   value: {{ $value | quote }}
 {{- end }}
 {{- end }}
-{{- with .Values.extraEnv }}
-{{ toYaml . }}
+{{- range .Values.extraEnv }}
+{{- $variable := deepCopy . }}
+{{- if hasKey . "value" }}
+{{- $_ := set $variable "value" (include "kvfleet.text" .value) }}
+{{- end }}
+{{ list $variable | toYaml }}
 {{- end }}
 {{- end }}
 

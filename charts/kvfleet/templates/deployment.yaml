@@ -28,7 +28,7 @@ spec:
       labels:
         {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-operator") | nindent 8 }}
       annotations:
-        {{- merge (dict "kubectl.kubernetes.io/default-container" "operator") .Values.podAnnotations .Values.commonAnnotations | toYaml | nindent 8 }}
+        {{- merge (dict "kubectl.kubernetes.io/default-container" "operator") .Values.podAnnotations .Values.commonAnnotations | include "kvfleet.texts" | nindent 8 }}
     spec:
       serviceAccountName: {{ include "kvfleet.account" . }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}

@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-test") | nindent 4 }}
   annotations:
-    {{- merge (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation") .Values.commonAnnotations | toYaml | nindent 4 }}
+    {{- merge (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation") .Values.commonAnnotations | include "kvfleet.texts" | nindent 4 }}
 spec:
   serviceAccountName: {{ include "kvfleet.account" . }}
   restartPolicy: Never

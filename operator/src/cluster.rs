@@ -18,6 +18,7 @@ mod pace;
 mod plan;
 mod played;
 pub mod preview;
+mod runnable;
 mod shard;
 mod shards;
 mod status;

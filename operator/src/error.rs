@@ -154,24 +154,29 @@ impl Error {
 
 /// An error with all its causes, for a log line or a condition.
 pub fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = words(error);
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = words(cause);
+    let mut text = String::new();
+    let mut next = Some(error);
+    while let Some(cause) = next {
+        let message = api_message(cause);
+        let cause_text = message.map_or_else(|| cause.to_string(), str::to_owned);
         // Some foreign errors repeat their cause in their own text.
         if !text.contains(&cause_text) {
-            text.push_str(": ");
+            text.push_str(if text.is_empty() { "" } else { ": " });
             text.push_str(&cause_text);
         }
-        source = cause.source();
+        next = cause.source().filter(|_| message.is_none());
     }
     text
 }
 
-/// kube prints a refusal of the API server with a dump of its whole answer, which is no text for a condition.
-fn words(error: &dyn std::error::Error) -> String {
-    let status = error.source().and_then(|source| source.downcast_ref::<Box<kube::core::Status>>());
-    status.map_or_else(|| error.to_string(), ToString::to_string)
+/// Returns the message of the API server if that is the direct cause. kube would add a dump of the response, and its reason code.
+fn api_message(error: &dyn std::error::Error) -> Option<&str> {
+    let status = error.source()?.downcast_ref::<Box<kube::core::Status>>()?;
+    Some(if status.message.is_empty() {
+        &status.reason
+    } else {
+        &status.message
+    })
 }
 
 #[cfg(test)]
@@ -187,7 +192,7 @@ mod tests {
     #[test]
     fn a_refusal_is_told_once_and_in_words() {
         let refused = answered(serde_json::json!({ "code": 403, "reason": "Forbidden", "message": "exceeded quota" }));
-        assert_eq!(chain(&refused), "cannot apply RoleBinding a/b: exceeded quota: Forbidden");
+        assert_eq!(chain(&refused), "cannot apply RoleBinding a/b: exceeded quota");
     }
 
     #[test]

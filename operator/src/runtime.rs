@@ -10,6 +10,7 @@
 //! ```
 
 pub mod admin_clients;
+pub mod adoption;
 pub mod api_client;
 pub mod applied;
 pub mod apply;
@@ -24,7 +25,7 @@ pub mod locked;
 pub mod memory;
 pub mod metrics;
 mod nesting;
-mod quantity;
+pub mod quantity;
 pub mod retry;
 pub mod role_binding;
 pub mod secret_changes;

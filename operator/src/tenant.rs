@@ -3,6 +3,7 @@
 //! In: Tenants, their clusters, their Secrets, and what members hold. Out: a place in the cluster's log (the Tenant's objects are built
 //! there), a Secret with credentials, honest status. Absent: the data path: a Tenant that is placed is served without an operator.
 
+mod adoption;
 mod apply;
 mod basis;
 mod binding;
@@ -34,6 +35,7 @@ mod signers;
 mod standing;
 mod status;
 mod survey;
+mod token_events;
 mod turns;
 mod validate;
 
@@ -147,6 +149,17 @@ async fn look(basis: &Basis<'_>, memory: &mut Memory<Notes>) -> Result<Option<Du
         return clean_up(basis).await;
     }
     let fetched = fetch(basis).await;
+    match Box::pin(adoption::inherit_tokens(&fetched)).await {
+        Ok(false) => {}
+        // The next reconcile sees the new status.
+        Ok(true) => return Ok(Some(SOON)),
+        Err(error) => {
+            let stopped = Outcome::stopped(error, tenant, names);
+            return report(&shared.context, tenant, names, stopped, memory)
+                .await
+                .map(|_| Some(PATIENTLY));
+        }
+    }
     let recorded = fetched.group.recorded(names);
     let validate = |()| validate(tenant, names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
     let verdict = fetched.consent.clone().and_then(validate);

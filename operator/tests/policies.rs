@@ -16,16 +16,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
-    core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Service},
+    core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
+    networking::v1::NetworkPolicy,
+    policy::v1::PodDisruptionBudget,
     rbac::v1::ClusterRoleBinding,
 };
 use kube::{
     Api, Client, ResourceExt,
-    api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
+    api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams},
     core::GroupVersionKind,
 };
 use kvfleet_crds::{KvCluster, Tenant};
-use kvfleet_operator::config::Config;
+use kvfleet_operator::{config::Config, runtime::apply::Object};
 use place::{PATIENCE, Place};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -268,4 +270,36 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     let quota = Patch::Merge(json!({ "spec": { "quota": { "keys": 7 } } }));
     refused("a Tenant's quota", || tenants.patch("acme", &dry.0, &quota)).await?;
     refused("a Tenant", || tenants.delete("acme", &dry.2)).await
+}
+
+/// No garbage collector runs here, so the test removes the owners as `--cascade=orphan` would.
+#[tokio::test]
+async fn an_orphaned_cluster_in_memory_keeps_its_id() -> Result<()> {
+    let place = Place::new("orphaned").await?;
+    let spec = json!({ "storage": { "engine": "memory" } });
+    let operator = place.operate();
+    let first = place.forming_cluster(spec.clone()).await?;
+    operator.stop().await?;
+    place.delete::<KvCluster>("prod").await?;
+    remove_owners::<ConfigMap>(&place).await?;
+    remove_owners::<NetworkPolicy>(&place).await?;
+    remove_owners::<PodDisruptionBudget>(&place).await?;
+    remove_owners::<Secret>(&place).await?;
+    remove_owners::<Service>(&place).await?;
+    remove_owners::<ServiceAccount>(&place).await?;
+    remove_owners::<StatefulSet>(&place).await?;
+    let operator = place.operate();
+    let second = place.forming_cluster(spec).await?;
+    assert_eq!(second.status.as_ref().unwrap().cluster_id, first.uid());
+    let set = place.api::<StatefulSet>().get("prod-s0").await?;
+    assert_eq!(set.owner_references().first().map(|owner| owner.uid.clone()), second.uid());
+    operator.stop().await
+}
+
+async fn remove_owners<K: Object>(place: &Place) -> Result<()> {
+    for object in place.api::<K>().list(&ListParams::default()).await? {
+        let orphaned = json!({ "metadata": { "ownerReferences": null } });
+        place.edit::<K>(&object.name_any(), orphaned).await?;
+    }
+    Ok(())
 }

@@ -3,6 +3,7 @@
 //! In: the objects, and one step of the plan. Out: an [`Outcome`]. What stops one part stops those after it, and is a finding for status.
 //! In a pause nothing is written but certificates: what waits for its end is found out. Absent: decisions.
 
+mod marks;
 pub mod objects;
 pub mod options;
 pub mod secrets;
@@ -21,6 +22,7 @@ use super::{
     observe::{Observed, pods::has_members},
     outcome::Outcome,
     plan::{evidence::Evidence, pass},
+    runnable,
     validate::{Validated, check_tenancy, check_window, offered_image},
 };
 use crate::{error::Error, runtime::context::Context};
@@ -41,6 +43,7 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
     outcome.trouble = outcome
         .trouble
         .or(bound)
+        .or(runnable::check(&observed.cluster.spec).err())
         .or(check_tenancy(&observed.cluster.spec, &context.config).err())
         .or(check_window(&observed.cluster.spec).err());
     outcome
@@ -71,6 +74,10 @@ async fn carry_out(context: &Context, observed: &mut Observed, objects: Objects,
         Ok(differs) if observed.cluster.spec.maintenance.paused => outcome.differs.extend(differs),
         Ok(_) => {}
         Err(error) => outcome.trouble = outcome.trouble.or(Some(error)),
+    }
+    if !observed.cluster.spec.maintenance.paused {
+        let marked = Box::pin(marks::ensure(context, &validated, observed)).await;
+        outcome.trouble = outcome.trouble.or(marked.err());
     }
     outcome.trust.clone_from(&notes.trust.status);
     outcome.validated = Some(validated);

@@ -6,6 +6,7 @@
 pub mod claims;
 pub mod claims_to_come;
 pub mod clocks;
+mod earlier_id;
 pub mod fenced;
 pub mod fetch;
 pub mod hibernation;

@@ -33,6 +33,7 @@ use super::{
     observe::{Observed, SeenPod, pod_state::PodState, seen_set::SeenSet},
     outcome::Outcome,
     plan::{Step, evidence::Drift},
+    runnable::or_last_good,
     status::compose,
     validate::{Validated, validate},
 };
@@ -159,7 +160,7 @@ impl World {
     /// What [`validate`] refuses.
     pub fn decide(&self, config: &Config) -> Result<Decision, Error> {
         let mut observed = self.observe();
-        let validated = validate(&observed, config)?;
+        let validated = or_last_good(validate(&observed, config)?, &observed)?;
         let mut objects = build(&validated);
         if let Some(last_good) = decide::record(&mut observed, &validated, &[]) {
             objects.stateful_set = build(&last_good).stateful_set;

@@ -23,6 +23,7 @@ use super::{
     observe::{Observed, Sibling, claims, fetch::fetch},
     outcome::Outcome,
     plan::rollout::is_rolling,
+    runnable::or_last_good,
     status::{
         merge::{Part, merge},
         news, report,
@@ -86,7 +87,8 @@ impl Shards {
             for other in &mut observed.others {
                 other.is_rolling = rolling == Some(other.shard);
             }
-            let wanted = validate(&observed, &context.config).map(|validated| (build(&validated), validated));
+            let validated = validate(&observed, &context.config).and_then(|validated| or_last_good(validated, &observed));
+            let wanted = validated.map(|validated| (build(&validated), validated));
             let hash = wanted.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
             let mut outcome = Box::pin(apply(context, &mut observed, wanted, notes)).await;
             if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {

@@ -1,7 +1,7 @@
 //! The one way in which the operator writes objects: server-side apply, and nothing when nothing would change.
 //!
 //! In: a typed object, with the owner that it must have. Out: the object as the API server has it. An object of that name without that
-//! owner belongs to another owner and is left alone. Absent: deletion, status, and what to apply.
+//! owner is adopted if it is an orphan of the same KvCluster ([`super::adoption`]), and left alone otherwise. Absent: deletion, status, and what to apply.
 
 use std::fmt::Debug;
 
@@ -15,7 +15,12 @@ use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{applied::Name, context::Context, quantity};
+use super::{
+    adoption::{adopt, controller, is_orphan_of},
+    applied::Name,
+    context::Context,
+    quantity,
+};
 use crate::error::{Error, Kind};
 
 /// The hash of what was applied last: a field that is no longer wanted is still in the object, and would not be missed otherwise.
@@ -57,13 +62,28 @@ pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: imp
     }
 }
 
+/// Adopts the object if it is an orphan that [`apply`] would adopt, and changes nothing else.
+///
+/// # Errors
+/// As [`apply`].
+pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
+    match look(context, desired).await?.and_then(|change| change.orphan) {
+        Some(orphan) => adopt::<K>(context, &orphan.0, &orphan.1).await,
+        None => Ok(()),
+    }
+}
+
 async fn write<K: Object>(context: &Context, change: Change) -> Result<(), Error> {
     let Change {
         key,
         hash,
+        orphan,
         first,
         annotated,
     } = change;
+    if let Some(orphan) = orphan {
+        Box::pin(adopt::<K>(context, &orphan.0, &orphan.1)).await?;
+    }
     let (kind, namespace, name) = &key;
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
     if let Some(first) = first {
@@ -103,6 +123,8 @@ fn hash_of(desired: &Value) -> String {
 struct Change {
     key: Name,
     hash: String,
+    /// The metadata of the live object and its new controller, if it has none.
+    orphan: Option<Box<(ObjectMeta, OwnerReference)>>,
     /// A merge patch that has to come before the apply.
     first: Option<Value>,
     annotated: Value,
@@ -136,9 +158,9 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
         Some(live) => ("uid", live.uid()),
         None => ("resourceVersion", Some(ABSENT.to_owned())),
     };
-    let mut first = None;
+    let (mut first, mut orphan) = (None, None);
     if let Some(live) = live {
-        if !is_ours(live.meta(), desired.meta()) && !was_left(live.meta(), desired.meta()) {
+        if !is_ours(live.meta(), desired.meta()) && !was_left(live.meta(), desired.meta()) && !is_orphan_of(live.meta(), desired.labels()) {
             return Err(match last_owner(live.meta(), desired.meta()) {
                 Some(owner) => Error::BeingCollected { kind, name, owner },
                 None => Error::NotOwned { kind, name },
@@ -150,6 +172,8 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
             return Ok(None);
         }
         first = clear_the_way(&stored, &annotated);
+        let owner = controller(desired.meta()).filter(|_| controller(live.meta()).is_none());
+        orphan = owner.map(|owner| Box::new((live.meta().clone(), owner.clone())));
     }
     if let Some(Value::Object(metadata)) = annotated.get_mut("metadata") {
         metadata.entry(precondition.0).or_insert(precondition.1.into());
@@ -157,6 +181,7 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
     Ok(Some(Change {
         key,
         hash,
+        orphan,
         first,
         annotated,
     }))
@@ -230,11 +255,6 @@ fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
 
 fn owners(object: &ObjectMeta) -> impl Iterator<Item = &OwnerReference> {
     object.owner_references.iter().flatten()
-}
-
-/// The API server lets an object have one at most.
-fn controller(object: &ObjectMeta) -> Option<&OwnerReference> {
-    owners(object).find(|owner| owner.controller == Some(true))
 }
 
 /// Whether everything in `desired` is in `live`, which may have more: what the API server filled in.

@@ -8,7 +8,8 @@ pub fn are_equal(one: &Value, other: &Value) -> bool {
     amounts.is_some_and(|(one, other)| (one - other).abs() <= one.abs() * 4.0 * f64::EPSILON)
 }
 
-fn amount(quantity: &Value) -> Option<f64> {
+/// Returns the quantity in its base unit: bytes or cores.
+pub fn amount(quantity: &Value) -> Option<f64> {
     let text = quantity.as_str()?;
     let number = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let unit = text.strip_prefix(number)?;

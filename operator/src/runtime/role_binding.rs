@@ -4,9 +4,32 @@ use k8s_openapi::{
     api::rbac::v1::{RoleBinding, RoleRef, Subject},
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kvfleet_crds::names::{LABEL_MANAGED_BY, MANAGER, NAMESPACE_ROLE};
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use kvfleet_crds::names::{LABEL_ADMITTED, LABEL_MANAGED_BY, MANAGER, NAMESPACE_ROLE};
+use serde_json::json;
 
-use crate::config::Config;
+use super::{apply::apply, context::Context};
+use crate::{config::Config, error::Error};
+
+/// Applies the binding, and then adds [`LABEL_ADMITTED`], which the chart's policies forbid the operator to set at creation.
+///
+/// # Errors
+/// As [`apply`].
+pub async fn apply_binding(context: &Context, binding: RoleBinding) -> Result<(), Error> {
+    let (namespace, name) = (binding.namespace().unwrap_or_default(), binding.name_any());
+    apply(context, binding).await?;
+    let api: Api<RoleBinding> = Api::namespaced(context.client.clone(), &namespace);
+    let failed = || Error::kubernetes(format!("label RoleBinding {namespace}/{name}"));
+    let live = api.get_metadata(&name).await.map_err(failed())?;
+    if !live.labels().contains_key(LABEL_ADMITTED) {
+        let label = Patch::Merge(json!({ "metadata": { "labels": { LABEL_ADMITTED: "true" } } }));
+        api.patch_metadata(&name, &PatchParams::default(), &label).await.map_err(failed())?;
+    }
+    Ok(())
+}
 
 /// Bound to the operator's own account and to no other: the chart's admission policies refuse anything else.
 pub fn role_binding(name: &str, namespace: &str, owners: Option<Vec<OwnerReference>>, config: &Config) -> RoleBinding {

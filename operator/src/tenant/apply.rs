@@ -13,6 +13,7 @@ use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
+    adoption::adopt_secret,
     basis::Basis,
     fetch::Fetched,
     names::Names,
@@ -113,7 +114,11 @@ async fn write(
         return Ok(CredentialsState::Written);
     }
     *known = KnownSecret::Nothing;
-    match apply_after(&shared.context, wanted, basis.confirm()).await {
+    let mut applied = apply_after(&shared.context, wanted.clone(), basis.confirm()).await;
+    if matches!(applied, Err(Error::NotOwned { .. })) && Box::pin(adopt_secret(basis)).await? {
+        applied = Box::pin(apply_after(&shared.context, wanted, basis.confirm())).await;
+    }
+    match applied {
         Ok(()) => {}
         Err(Error::NotOwned { .. }) => {
             return Ok(CredentialsState::NotOwned(format!(

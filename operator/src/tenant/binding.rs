@@ -20,7 +20,11 @@ use kvfleet_crds::{
 
 use crate::{
     error::{Error, chain},
-    runtime::{apply::apply, context::Context, locked::Locked, role_binding::role_binding},
+    runtime::{
+        context::Context,
+        locked::Locked,
+        role_binding::{apply_binding, role_binding},
+    },
 };
 
 pub struct Bindings {
@@ -65,7 +69,7 @@ impl Bindings {
         let config = &self.context.config;
         let is_bound = self.known.lock().bound.contains(namespace);
         if !is_bound && config.watch_namespaces.is_empty() {
-            let applied = apply(&self.context, role_binding(NAMESPACE_BINDING_TENANTS, namespace, None, config)).await;
+            let applied = apply_binding(&self.context, role_binding(NAMESPACE_BINDING_TENANTS, namespace, None, config)).await;
             let mut known = self.known.lock();
             applied.inspect_err(|_| known.has_found = false)?;
             known.bound.insert(namespace.to_owned());

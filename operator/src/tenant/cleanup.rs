@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use kube::runtime::events::EventType;
+use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
 
@@ -71,7 +71,9 @@ pub async fn clean_up(basis: &Basis<'_>) -> Result<Option<Duration>, Error> {
     let context = &shared.context;
     // A namespace that goes takes the right on Secrets first, and the Secret itself with it. Waiting for the right would keep the
     // finalizer, and with it the namespace, permanently. With `watchNamespaces` the right is the chart's, and only its absence is seen.
-    if !context.terminating.holds(tenant) {
+    // With `--cascade=orphan` the Secret stays.
+    let is_orphaning = tenant.finalizers().iter().any(|finalizer| finalizer == "orphan");
+    if !context.terminating.holds(tenant) && !is_orphaning {
         match remove_secret(shared, tenant, names).await {
             Ok(()) => {}
             Err(error) if error.is_namespace_terminating() => context.terminating.note(tenant, &context.caches, Instant::now()),

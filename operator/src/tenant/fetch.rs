@@ -15,7 +15,7 @@ use super::{
     basis::Basis,
     consent::Consent,
     members::Members,
-    names::Names,
+    names::{Names, is_own},
     rejection::Rejection,
     route::{self, Found},
     shared::Shared,
@@ -64,8 +64,7 @@ pub enum Group {
 impl Group {
     /// What the members hold for this very Tenant.
     pub fn stored_for(&self, tenant: &Tenant) -> Option<&TenantStatus> {
-        self.stored()
-            .filter(|stored| Some(&stored.config.uid) == tenant.metadata.uid.as_ref())
+        self.stored().filter(|stored| is_own(tenant, stored))
     }
 
     /// Whose name it is, by what the members hold. A Tenant of the same namespace and name has it whatever its uid: it was deleted and made

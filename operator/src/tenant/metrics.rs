@@ -1,6 +1,6 @@
 //! Each tenant's usage and limits as metrics.
 //!
-//! In: the cache and the last surveys, at a scrape. Out: six series for each Tenant; one that is gone leaves none. Absent: requests: a
+//! In: the cache and the last surveys, at a scrape. Out: up to eight series for each Tenant; one that is gone leaves none. Absent: requests: a
 //! scrape costs neither the API server nor a member anything.
 
 use std::{
@@ -10,7 +10,8 @@ use std::{
 
 use kvfleet_crds::{
     Tenant,
-    conditions::{ConditionType, holds},
+    conditions::{ConditionType, Reason, find, holds},
+    tenant::Eviction,
 };
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
@@ -32,6 +33,30 @@ const GAUGES: [Gauge; 5] = [
         figure.requests_per_second
     }),
 ];
+
+/// Name and help of a series that is 1 for the Tenants that match, and absent for the others.
+type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
+
+/// States that a user has asked for, and that the alerts exclude.
+const FLAGS: [Flag; 2] = [
+    (
+        "kvfleet_tenant_cluster_on_hold",
+        "1 while the Tenant's KvCluster is hibernated or paused.",
+        is_on_hold,
+    ),
+    ("kvfleet_tenant_evicts", "1 if the Tenant evicts records at its quota.", |tenant| {
+        tenant.spec.eviction == Eviction::LeastRecentlyUsed
+    }),
+];
+
+fn is_on_hold(tenant: &Tenant) -> bool {
+    let ready = tenant
+        .status
+        .as_ref()
+        .and_then(|status| find(&status.conditions, ConditionType::READY));
+    let reasons = [Reason::CLUSTER_HIBERNATED, Reason::CLUSTER_PAUSED].map(Reason::as_str);
+    ready.is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
+}
 
 /// Weak, because the registry is a part of what it refers to.
 #[derive(Debug)]
@@ -59,6 +84,12 @@ fn encode(tenants: &[Arc<Tenant>], figures: &Figures, mut encoder: DescriptorEnc
                 .get(&cluster_of(tenant), tenant.metadata.uid.as_deref())
                 .map(|figure| (tenant, figure)),
         );
+    }
+    for (name, help, matches) in FLAGS {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for tenant in tenants.iter().filter(|tenant| matches(tenant)) {
+            family.encode_family(&labels(tenant))?.encode_gauge(&1_i64)?;
+        }
     }
     for (name, help, value) in GAUGES {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -94,7 +125,13 @@ mod tests {
 
     impl Collector for Two {
         fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-            let (acme, mut odd) = (tenant("name: acme, uid: u1", ""), tenant("name: odd, uid: u2", ""));
+            let (acme, mut odd) = (
+                tenant("name: acme, uid: u1", ""),
+                tenant("name: odd, uid: u2", "eviction: LeastRecentlyUsed"),
+            );
+            let hibernated = "conditions: [{type: Ready, status: 'False', reason: ClusterHibernated, message: m, \
+                              lastTransitionTime: '2026-01-01T00:00:00Z'}]";
+            odd.status = serde_yaml::from_str(hibernated).unwrap();
             odd.spec.cluster_ref.name = "a\"} 1\n".to_owned();
             let (figures, mut stored) = (Figures::default(), placed());
             (stored.usage.storage, stored.usage.keys) = (12, 3);
@@ -113,6 +150,8 @@ mod tests {
         let expected = [
             "ready 0",
             r#"ready{namespace="apps",name="odd",cluster=""} 0"#,
+            r#"cluster_on_hold{namespace="apps",name="odd",cluster=""} 1"#,
+            r#"evicts{namespace="apps",name="odd",cluster=""} 1"#,
             "used_bytes 12",
             "used_keys 3",
             "quota_bytes 1073741824",

@@ -3,6 +3,7 @@
 //! In: a Tenant. Out: [`Names`]. Absent: whether the tenant's name is free, which the cluster's log says.
 
 use kube::ResourceExt;
+use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{
     Tenant,
     names::{ClusterNames, credentials_secret, tenant_endpoint},
@@ -49,10 +50,26 @@ pub fn owner(tenant: &Tenant) -> String {
     format!("{namespace}/{name}")
 }
 
+/// Whether the members hold `stored` for this Tenant: under its own uid, or under that of a predecessor whose tokens it has inherited.
+pub fn is_own(tenant: &Tenant, stored: &TenantStatus) -> bool {
+    let uid = Some(&stored.config.uid);
+    let predecessor = tenant.status.as_ref().and_then(|status| status.predecessor_uid.as_ref());
+    uid == tenant.metadata.uid.as_ref() || (uid == predecessor && stored.config.owner == owner(tenant))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tenant::fixtures::tenant;
+    use crate::tenant::fixtures::{placed, tenant};
+
+    #[test]
+    fn a_predecessor_must_have_the_same_namespace_and_name() {
+        for (name, predecessor, expected) in [("acme", Some("u1"), true), ("acme", None, false), ("rival", Some("u1"), false)] {
+            let mut tenant = tenant(&format!("name: {name}, uid: u2"), "tenantName: acme");
+            tenant.status.get_or_insert_default().predecessor_uid = predecessor.map(str::to_owned);
+            assert_eq!(is_own(&tenant, &placed()), expected, "{name} {predecessor:?}");
+        }
+    }
 
     #[test]
     fn names_follow_from_the_tenant() {

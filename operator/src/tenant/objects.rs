@@ -4,4 +4,4 @@
 
 mod secret;
 
-pub use secret::{Credentials, secret};
+pub use secret::{Credentials, claims, secret};

@@ -3,9 +3,14 @@
 //! In: what the log holds. Out: released when its Tenant is gone, suspended when the cluster no longer consents. A cache may lag behind, and
 //! access is not refused on a guess: the API server itself is asked. Absent: the end of a suspension, which needs the Tenant's spec.
 
-use kube::{Api, ResourceExt};
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject},
+    runtime::reflector::ObjectRef,
+};
 use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
 use kvfleet_crds::{KvCluster, Tenant};
+use serde_json::Value;
 
 use super::{basis::confirm_cluster, members::Members, shared::Shared};
 use crate::error::Error;
@@ -27,7 +32,15 @@ pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, sto
         return Ok(());
     };
     match step {
-        Step::Release => members.release(stored, confirmed).await?,
+        Step::Release => {
+            members.release(stored, confirmed).await?;
+            // A successor may have taken the tenant over since the check, and has to activate it again.
+            let owner = stored.config.owner.split_once('/');
+            let owner = owner.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
+            if let Some(successor) = owner.and_then(|owner| shared.context.caches.tenant(&owner)) {
+                shared.context.triggers.tenant(ObjectRef::from_obj(&*successor));
+            }
+        }
         Step::Suspend => {
             let mut config = stored.config.clone();
             config.limits.access = Access::Suspended;
@@ -47,12 +60,16 @@ async fn step(shared: &Shared, cluster: &KvCluster, stored: &TenantStatus) -> Re
     if cluster.spec.maintenance.paused || stored.state != TenantState::Active || !context.caches.knows_tenants(namespace) {
         return Ok(None);
     }
-    let live = Api::<Tenant>::namespaced(context.client.clone(), namespace)
-        .get_metadata_opt(name)
-        .await;
+    // Untyped, because the Tenant may hold a value that this operator cannot parse.
+    let api = Api::<DynamicObject>::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<Tenant>(&()));
+    let live = api.get_opt(name).await;
     let live = live.map_err(Error::kubernetes(format!("read Tenant {namespace}/{name}")))?;
     let live = live.filter(|live| live.metadata.deletion_timestamp.is_none());
-    if live.and_then(|live| live.uid()).as_ref() != Some(&stored.config.uid) {
+    let uid = Some(stored.config.uid.as_str());
+    let has_uid = |live: DynamicObject| {
+        live.metadata.uid.as_deref() == uid || live.data.pointer("/status/predecessorUid").and_then(Value::as_str) == uid
+    };
+    if !live.is_some_and(has_uid) {
         return Ok(Some(Step::Release));
     }
     if stored.config.limits.access == Access::Suspended || shared.consents.ask(cluster, namespace).await?.is_ok() {
@@ -72,13 +89,19 @@ mod tests {
 
     #[tokio::test]
     async fn a_tenant_that_cannot_be_read_is_suspended_when_consent_is_withdrawn() {
-        let context = context(|_| (200, json!({ "metadata": { "uid": "u1" } })));
+        let context = context(|_| {
+            (
+                200,
+                json!({ "metadata": { "uid": "u1" }, "status": { "predecessorUid": "inherited" } }),
+            )
+        });
         context.caches.tenant_scopes()[0].listed.store(true, Ordering::Relaxed);
         let shared = Shared::new(context);
         for (from, uid, access, expected) in [
             ("Same", "u1", Access::ReadOnly, Some(Step::Suspend)),
             ("Same", "u1", Access::Suspended, None),
             ("All", "u1", Access::ReadWrite, None),
+            ("All", "inherited", Access::ReadWrite, None),
             ("All", "u0", Access::ReadWrite, Some(Step::Release)),
         ] {
             let metadata = json!({ "namespace": "storage", "name": "prod" });

@@ -86,7 +86,7 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
         return Some(Outcome::stopped(error, tenant, names));
     }
     let is_paused = |cluster: &KvCluster| cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
-    let (cluster, validated) = match (&fetched.cluster, verdict) {
+    let (cluster, mut validated) = match (&fetched.cluster, verdict) {
         (Some(cluster), _) if is_paused(cluster) && fetched.consent.is_ok() => {
             return found(Acceptance::Paused, fetched.group.stored_for(tenant).cloned().map(Box::new));
         }
@@ -108,6 +108,10 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
             Err(error) => return Some(Outcome::stopped(error, tenant, names)),
         },
     };
+    // Another uid would make the members refuse an inherited token.
+    if let Some(own) = fetched.group.stored_for(tenant) {
+        validated.uid.clone_from(&own.config.uid);
+    }
     let tokens = rotation::wanted(tenant, stored, Timestamp::now());
     match settle(fetched.basis, &Wanted { validated, tokens }, members, stored).await {
         Err(error) => Some(Outcome::stopped(error, tenant, names)),
@@ -190,7 +194,10 @@ fn kept(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Cons
     };
     let mut limits = own.config.limits.clone();
     limits.access = access;
-    let validated = with_limits(tenant, cluster, limits);
+    let validated = Validated {
+        uid: own.config.uid.clone(),
+        ..with_limits(tenant, cluster, limits)
+    };
     Wanted { validated, tokens }
 }
 

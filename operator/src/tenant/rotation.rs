@@ -10,6 +10,8 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
 
+use super::names::is_own;
+
 const LONGEST_OVERLAP: Duration = Duration::from_secs(24 * 3_600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +43,7 @@ pub fn wanted(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) ->
     let Some(stored) = stored else { return Tokens::only(least) };
     let mut tokens = Tokens::of(stored);
     let next = tokens.generation.saturating_add(1);
-    if Some(&stored.config.uid) != tenant.metadata.uid.as_ref() || tokens.generation < least {
+    if !is_own(tenant, stored) || tokens.generation < least {
         return Tokens::only(next.max(least));
     }
     if tokens.generation == least {

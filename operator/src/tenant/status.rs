@@ -29,6 +29,7 @@ use super::{
     notes::{Notes, version},
     outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
     rejection::Rejection,
+    token_events,
 };
 use crate::{
     error::{Error, Kind},
@@ -90,6 +91,11 @@ async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &mut R
     notes.status_written = version(&stored).map(|version| (version, Instant::now()));
     if new.usage != old.usage {
         notes.usage_written = Some(Instant::now());
+    }
+    if let (Some(before), Some(after)) = (&old.credentials, &new.credentials)
+        && let Some((reason, note)) = token_events::event(before, after, &names.secret)
+    {
+        context.event(tenant, EventType::Normal, reason, "RotateToken", note).await;
     }
     if let Some((type_, reason, note)) = event(&old, &new) {
         context.event(tenant, type_, &reason, "Reconcile", note).await;
@@ -164,6 +170,7 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
         },
         quota: placed.map(quota).or(old.quota).filter(|_| has_cluster),
         usage: placed.map(usage).or(old.usage).filter(|_| has_cluster),
+        predecessor_uid: old.predecessor_uid,
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
             CredentialsState::Written | CredentialsState::Overdue => Some(names.secret.clone()),

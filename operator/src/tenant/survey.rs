@@ -3,10 +3,7 @@
 //! In: `GET /admin/tenants`: one call for all tenants of a shard. Out: what has no Tenant any more is released, so that a deletion that no watch saw
 //! counts too; Tenants whose figures or place have moved are looked at, and no others. Absent: deletion of data; when to survey.
 
-use std::{
-    collections::{HashMap, HashSet},
-    time::Instant,
-};
+use std::{collections::HashMap, time::Instant};
 
 use futures::future::join_all;
 use kube::runtime::reflector::ObjectRef;
@@ -20,6 +17,7 @@ use super::{
     figures::Figure,
     finalizer,
     members::Members,
+    names::{is_own, owner},
     orphan,
     route::{self, availability},
     shared::Shared,
@@ -101,10 +99,16 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
 
     let mut tenants = context.caches.tenants(cluster_key);
     tenants.retain(|tenant| !is_left_to_others(tenant));
-    let uids: HashSet<&str> = tenants.iter().filter_map(|tenant| tenant.metadata.uid.as_deref()).collect();
-    let (owned, orphans): (Vec<_>, Vec<_>) = stored.iter().partition(|(_, stored)| uids.contains(stored.config.uid.as_str()));
-    let figures = owned.iter().map(|(_, stored)| (stored.config.uid.clone(), Figure::of(stored)));
-    shared.figures.replace(cluster_key, figures.collect());
+    let by_owner: HashMap<String, &Tenant> = tenants.iter().map(|tenant| (owner(tenant), &**tenant)).collect();
+    let (mut figures, mut orphans) = (HashMap::new(), Vec::new());
+    for (members, stored) in stored.iter().copied() {
+        match by_owner.get(&stored.config.owner) {
+            Some(tenant) if is_own(tenant, stored) => figures.extend(tenant.metadata.uid.clone().map(|uid| (uid, Figure::of(stored)))),
+            Some(tenant) if may_inherit(tenant, stored) && shared.consents.is_given(&cluster, &key(*tenant).0) => {}
+            _ => orphans.push((members, stored)),
+        }
+    }
+    shared.figures.replace(cluster_key, figures);
 
     let mut surveyed = Surveyed::default();
     let paused = cluster.spec.maintenance.paused;
@@ -115,7 +119,7 @@ pub async fn survey(shared: &Shared, cluster_key: &Key) -> Result<Option<Surveye
         if holder.is_none() && route::recorded(tenant).is_some_and(is_unlisted) {
             continue;
         }
-        let own = holder.filter(|holder| Some(&holder.config.uid) == tenant.metadata.uid.as_ref());
+        let own = holder.filter(|holder| is_own(tenant, holder));
         let needs_a_look = match (shared.consents.is_given(&cluster, &key(&**tenant).0), paused) {
             (true, false) => needs_a_look(tenant, own, holder),
             // Nothing but the figures in status can follow now.
@@ -153,6 +157,18 @@ fn needs_a_look(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&Ten
         }
         (Some(own), Some(_)) => has_usage_moved(tenant, own),
     }
+}
+
+/// Whether a successor has yet to take over the tokens of `stored` or revoke them. Releasing the tenant meanwhile would interrupt its
+/// clients. A successor that is rejected, fails or is being deleted does not delay the release.
+fn may_inherit(successor: &Tenant, stored: &TenantStatus) -> bool {
+    let accepted = successor
+        .status
+        .as_ref()
+        .and_then(|status| find(&status.conditions, ConditionType::ACCEPTED));
+    let is_waiting = accepted
+        .is_none_or(|accepted| accepted.status == ConditionStatus::Unknown.as_str() && accepted.reason != Reason::APPLY_FAILED.as_str());
+    is_waiting && successor.metadata.deletion_timestamp.is_none() && tenant_name(successor) == stored.name
 }
 
 /// Deleted, and held only by the finalizers of others. It follows neither consent nor revocation any more, so it counts as gone.

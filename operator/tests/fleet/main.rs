@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod adoption;
 mod crashes;
 mod edits;
 mod expected;
@@ -22,5 +23,6 @@ mod run;
 mod scale;
 mod sizes;
 mod stale;
+mod stored_values;
 mod tenants;
 mod world;

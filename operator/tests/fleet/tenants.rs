@@ -135,7 +135,7 @@ pub async fn stored(run: &Run<'_>, name: &str, field: &str, value: Value) -> Res
     .await
 }
 
-async fn told(run: &Run<'_>, name: &str, reason: &str) -> Result<()> {
+pub async fn told(run: &Run<'_>, name: &str, reason: &str) -> Result<()> {
     let says = |tenant: &Value| tenant.items("/status/conditions").any(|condition| condition["reason"] == reason);
     run.until_so(&format!("{name} says {reason}"), &|site| site.get(TENANT, name).is_some_and(says))
         .await

@@ -71,6 +71,7 @@ async fn the_token_gains_no_account_no_node_and_no_traffic() -> Result<()> {
     only_without::<PodDisruptionBudget>(&account, budget, &[("/spec/selector", json!({}))]).await?;
 
     let token = json!([{ "name": "v", "projected": { "sources": [{ "serviceAccountToken": { "path": "token" } }] } }]);
+    let labels_with = |key: &str| json!({ "app.kubernetes.io/managed-by": "kvfleet-operator", key: "true" });
     let gains = [
         ("/spec/template/spec/volumes", token),
         (
@@ -78,6 +79,8 @@ async fn the_token_gains_no_account_no_node_and_no_traffic() -> Result<()> {
             json!([{ "name": "v", "persistentVolumeClaim": { "claimName": "theirs" } }]),
         ),
         ("/spec/template/spec/securityContext", json!({})),
+        ("/metadata/labels", labels_with("kvfleet.dev/admitted")),
+        ("/metadata/labels", labels_with("velero.io/restore-name")),
         ("/spec/template/spec/containers/0/securityContext/runAsNonRoot", json!(false)),
         (
             "/spec/template/spec/containers/0/securityContext/capabilities",

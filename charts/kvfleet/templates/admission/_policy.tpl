@@ -46,3 +46,25 @@ spec:
 ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'kvfleet.dev/shard', 'kvfleet.dev/cluster-id']
 .all(key, object.metadata.?labels[?key] == oldObject.metadata.?labels[?key])
 {{- end }}
+
+{{/*
+The API server looks for a policy's parameter before it evaluates conditions, so a policy that needs a KvCluster or a Tenant cannot be limited
+to the operator's account, and would refuse a restore that has not reached them yet. Such policies skip objects with one of these labels. The
+operator adds the first after it has created an object, so backups have it; Velero adds the second. The operator may create nothing with either.
+*/}}
+{{- define "kvfleet.restoreLabels" -}}
+["kvfleet.dev/admitted", "velero.io/restore-name"]
+{{- end }}
+
+{{- define "kvfleet.notRestored" -}}
+matchExpressions:
+{{- range include "kvfleet.restoreLabels" . | fromJsonArray }}
+- {key: {{ . }}, operator: DoesNotExist}
+{{- end }}
+{{- end }}
+
+{{- define "kvfleet.createsNothingRestored" -}}
+- expression: >-
+    request.operation != 'CREATE' || {{ include "kvfleet.restoreLabels" . }}.all(key, !object.metadata.?labels[?key].hasValue())
+  message: the operator of kvfleet may create no RoleBinding or StatefulSet with the label kvfleet.dev/admitted or velero.io/restore-name
+{{- end }}

@@ -29,6 +29,7 @@ of its own account to kvfleet-namespace, and each of them only where its reason 
       variables.binding.subjects.all(subject, subject.kind == 'ServiceAccount'
       && subject.name == {{ include "kvfleet.account" . | squote }} && subject.namespace == {{ include "kvfleet.namespace" . | squote }}))
     message: the operator of kvfleet may bind no account but its own
+  {{- include "kvfleet.createsNothingRestored" . | nindent 2 }}
 {{- range $binding, $kind := dict "kvfleet-clusters" "KvCluster" "kvfleet-tenants" "Tenant" }}
 
 {{- /*
@@ -41,6 +42,8 @@ would refuse everyone's bindings. Deletion is not matched, so that a namespace c
     apiVersion: kvfleet.dev/v1alpha1
     kind: {{ $kind }}
   matchConstraints:
+    objectSelector:
+      {{- include "kvfleet.notRestored" $ | nindent 6 }}
     resourceRules:
     - apiGroups: [rbac.authorization.k8s.io]
       apiVersions: ["*"]

@@ -51,6 +51,7 @@
       && variables.pod.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
       && container.?securityContext.?runAsNonRoot.orValue(true) && size(container.?securityContext.?capabilities.?add.orValue([])) == 0)
     message: the operator of kvfleet may start no pod as root or with a privilege
+  {{- include "kvfleet.createsNothingRestored" . | nindent 2 }}
 
 {{- /*
 A StatefulSet with the operator's label belongs only where a KvCluster is. Selected by the label and not by the account: the API server
@@ -66,6 +67,7 @@ going.
     objectSelector:
       matchLabels:
         app.kubernetes.io/managed-by: kvfleet-operator
+      {{- include "kvfleet.notRestored" . | nindent 6 }}
     resourceRules:
     - apiGroups: [apps]
       apiVersions: ["*"]

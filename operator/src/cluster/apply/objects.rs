@@ -10,7 +10,8 @@ use crate::{
     cluster::{objects::Objects, observe::Observed, validate::Validated},
     error::Error,
     runtime::{
-        apply::{apply as apply_object, difference},
+        adoption::controller,
+        apply::{adopt_if_orphan, apply as apply_object, difference},
         context::Context,
         key::key,
     },
@@ -29,9 +30,14 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
         primary_service: _,
         network_policy,
         disruption_budget,
-        stateful_set: _,
+        stateful_set,
         spec_hash: _,
     } = objects;
+    // The chart's policies refuse every other write to a StatefulSet without an owner.
+    let set = context.caches.stateful_set(&key(stateful_set));
+    if set.is_some_and(|set| controller(&set.metadata).is_none()) {
+        Box::pin(adopt_if_orphan(context, stateful_set)).await?;
+    }
     // What the whole cluster shares is applied with its first shard.
     if let (0, Some(service_account)) = (shard, service_account) {
         apply_object(context, service_account.clone()).await?;
@@ -102,10 +108,11 @@ pub(super) async fn prune(context: &Context, validated: &Validated, observed: &O
     let api: Api<ConfigMap> = Api::namespaced(context.client.clone(), &validated.namespace);
     for old in context.caches.config_maps(&observed.key()) {
         let name = old.metadata.name.clone().unwrap_or_default();
-        let owners = old.metadata.owner_references.iter().flatten();
-        let ours = owners
-            .into_iter()
-            .any(|owner| owner.uid == validated.owner.uid && owner.controller == Some(true));
+        let ours = match controller(&old.metadata) {
+            Some(owner) => owner.uid == validated.owner.uid,
+            // The cache holds only objects with the cluster's labels. A copy under another name is not the operator's.
+            None => validated.names.is_config_map(&name),
+        };
         let shard = old.labels().get(LABEL_SHARD).map_or(Ok(0), |shard| shard.parse());
         if shard != Ok(observed.shard) || name == current || used.contains(&&name) || !ours {
             continue;

@@ -29,6 +29,7 @@ use crate::{
     },
     error::Error,
     runtime::{
+        adoption::is_orphan_of,
         apply::{Object, apply, difference},
         context::Context,
     },
@@ -204,7 +205,8 @@ impl Pass<'_> {
     async fn remove<K: Object>(&mut self, name: &str) -> Result<(), Error> {
         let api = self.api::<K>();
         let live = found(api.get_metadata(name).await).map_err(self.failed::<K>("read", name))?;
-        if let Some(live) = live.filter(|live| is_owned(&live.metadata, self.validated) && live.metadata.deletion_timestamp.is_none())
+        let is_ours = |live: &ObjectMeta| is_owned(live, self.validated) || is_orphan_of(live, &self.validated.names.labels());
+        if let Some(live) = live.filter(|live| is_ours(&live.metadata) && live.metadata.deletion_timestamp.is_none())
             && self.note::<K>(name)
         {
             let this_one = DeleteParams::default().preconditions(Preconditions {

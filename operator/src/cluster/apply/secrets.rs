@@ -32,7 +32,12 @@ use crate::{
         validate::Validated,
     },
     error::{Error, chain},
-    runtime::{apply::apply, context::Context, role_binding::role_binding},
+    runtime::{
+        adoption::{adopt, controller},
+        apply::apply,
+        context::Context,
+        role_binding::{apply_binding, role_binding},
+    },
 };
 
 const REMEDY: &str = "restore it from a backup; or, to have a new one made and keep the data, delete the KvCluster while \
@@ -401,6 +406,9 @@ async fn read(context: &Context, validated: &Validated, name: &str) -> Result<Op
         .map_err(Error::kubernetes(format!("read Secret {}/{name}", validated.namespace)))?;
     let Some(secret) = secret else { return Ok(None) };
     may_use(&secret, validated)?;
+    if controller(&secret.metadata).is_none() {
+        Box::pin(adopt::<Secret>(context, &secret.metadata, &validated.owner)).await?;
+    }
     Ok(Some(Stored {
         owners: secret.metadata.owner_references.unwrap_or_default(),
         data: secret.data.unwrap_or_default(),
@@ -445,7 +453,7 @@ fn may_use(secret: &Secret, validated: &Validated) -> Result<(), Error> {
 async fn bind(context: &Context, validated: &Validated) -> Result<(), Error> {
     let owners = binding_owners(context, validated);
     let binding = role_binding(NAMESPACE_BINDING_CLUSTERS, &validated.namespace, Some(owners), &context.config);
-    apply(context, binding).await
+    apply_binding(context, binding).await
 }
 
 /// The cache may have gone back to before this KvCluster during the look, and a binding without an owner would never go. Another KvCluster

@@ -19,7 +19,7 @@ use crate::{
         validate::Validated,
     },
     error::Error,
-    runtime::context::Context,
+    runtime::{adoption::confirm_owner, context::Context},
 };
 
 /// Says on each claim of this cluster that the shard has been formed, and who owns it: no object, unless the data is to go with the
@@ -79,6 +79,9 @@ fn is_owned(uid: &str, claim: &Claim) -> bool {
 async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, owner: Option<&OwnerReference>) -> Result<(), Error> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), namespace);
     let name = claim.name_any();
+    if let Some(owner) = owner {
+        confirm_owner(context, namespace, owner).await?;
+    }
     // No controller reference: the StatefulSet's own controller would take a claim with another controller for a stranger's.
     let owners = owner.map(|owner| {
         let mut owner = owner.clone();

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
-use super::{Member, Observed, Surroundings, claims, claims_to_come, members::ask, nodes, pods::see, seen_set, set};
+use super::{Member, Observed, Surroundings, claims, claims_to_come, earlier_id, members::ask, nodes, pods::see, seen_set, set};
 use crate::{
     cluster::{
         notes::Notes,
@@ -89,6 +89,12 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
     };
     if formation == Formation::Pending {
         set::take_in_those_named(&mut observed, &names);
+    }
+    if in_memory && notes.shard == 0 && observed.status.cluster_id.is_none() {
+        match Box::pin(earlier_id::read(context, namespace, &names)).await {
+            Ok(id) => observed.status.cluster_id = id,
+            Err(error) => observed.unread = Some(error),
+        }
     }
     // Before the set makes a pod, at most seven reads tell what it would mount. Once the pods are there, none.
     let grown = set::size(&observed);

@@ -95,6 +95,9 @@ fn obstacle(container: &ContainerStatus) -> Option<String> {
         }
         "CrashLoopBackOff" => {
             let last = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+            if last.is_some_and(|ended| ended.reason.as_deref() == Some("OOMKilled")) {
+                return Some("its process runs out of memory again and again (OOMKilled): raise resources.limits.memory".to_owned());
+            }
             let code = last.map_or_else(String::new, |ended| format!(" with exit code {}", ended.exit_code));
             Some(format!(
                 "its process ends again and again{code} (CrashLoopBackOff): `kubectl logs --previous` tells why"
@@ -129,6 +132,15 @@ mod tests {
             PodState::Blocked(why) => why,
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_memory_limit_that_is_too_low_is_named() {
+        let killed = pod(
+            "containerStatuses: [{name: kvnode, image: x, imageID: '', ready: false, restartCount: 2, \
+             state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137, reason: OOMKilled}}}]",
+        );
+        assert!(why(&killed).contains("raise resources.limits.memory"));
     }
 
     #[test]

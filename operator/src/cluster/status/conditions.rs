@@ -47,6 +47,8 @@ pub struct Findings {
     skewed: Vec<String>,
     /// Members that Kubernetes calls ready, or that were not asked, and that were not heard: each with the reason.
     unreachable: Vec<Obstacle>,
+    /// The name of the Secret with the operator's client certificate.
+    operator_secret: String,
     /// Whether any member was heard.
     is_any_heard: bool,
     /// Pods that do not run.
@@ -146,6 +148,7 @@ impl Findings {
                 .collect(),
             skewed: outcome.skewed.clone(),
             unreachable: observed.members.iter().filter_map(unreachable).collect(),
+            operator_secret: observed.names().operator_tls_secret(),
             is_any_heard: observed.members.iter().any(heard),
             obstacles: outcome.obstacles.clone(),
             paused: (observed.cluster.spec.maintenance.paused).then(|| held_back(outcome)),
@@ -385,8 +388,9 @@ impl Findings {
     fn could_not_ask(&self) -> String {
         format!(
             "the operator has no answer from members that may well serve: {}; look at the NetworkPolicies between the operator's namespace and \
-             port 9443, and at the Secret <cluster>-operator-tls",
-            told(&self.unreachable)
+             port 9443, and at the Secret {}",
+            told(&self.unreachable),
+            self.operator_secret
         )
     }
 }

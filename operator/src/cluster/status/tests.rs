@@ -470,7 +470,7 @@ fn what_could_not_be_asked_is_unknown_and_nothing_that_was_known_is_taken_back()
     look.tells(&all_unknown);
     let before = &look.observed.status.shards;
     assert_eq!(look.status().shards, *before, "primary and members are what they were");
-    assert!(look.message(ConditionType::AVAILABLE).contains("prod-operator-tls"));
+    assert!(look.message(ConditionType::AVAILABLE).contains("at the Secret prod-operator-tls"));
     // Of a new generation it is not known how far it is.
     Arc::make_mut(&mut look.observed.cluster).metadata.generation = Some(2);
     assert_eq!(look.told()[1], unknown);

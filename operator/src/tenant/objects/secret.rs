@@ -27,6 +27,20 @@ pub struct Credentials<'a> {
     pub shard: u32,
 }
 
+/// Returns the claims of the tenant's current token.
+pub fn claims(cluster_id: &str, placed: &TenantStatus, shard: u32) -> Claims {
+    Claims {
+        iss: cluster_id.to_owned(),
+        sub: placed.name.clone(),
+        tid: placed.id,
+        scope: "read write".to_owned(),
+        r#gen: placed.config.credential_generation,
+        iat: placed.credential_issued_at,
+        exp: None,
+        shard,
+    }
+}
+
 /// The tenant's name, URL and token, for programs to mount.
 pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
     let Credentials {
@@ -39,16 +53,7 @@ pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
         placed,
         shard,
     } = credentials;
-    let token = signer.sign(&Claims {
-        iss: cluster_id.to_owned(),
-        sub: placed.name.clone(),
-        tid: placed.id,
-        scope: "read write".to_owned(),
-        r#gen: placed.config.credential_generation,
-        iat: placed.credential_issued_at,
-        exp: None,
-        shard,
-    });
+    let token = signer.sign(&claims(cluster_id, placed, shard));
     let entry = |key: &str, value: &str| (key.to_owned(), ByteString(value.as_bytes().to_vec()));
     let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     Secret {

@@ -49,7 +49,7 @@ pub fn tenant_in_force(site: &Site, tenant: &Value) -> Result<()> {
     let (name, spec) = (tenant.name(), &tenant["spec"]);
     let stored = site.stored_tenant(name);
     ensure!(
-        stored["state"] == "Active" && stored["config"]["uid"] == tenant.uid(),
+        stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),
         "the members do not serve {name}"
     );
     for (field, limit) in [

@@ -1,0 +1,72 @@
+//! Metadata for other tools, added after an object exists: prune protection on volume claims, and [`LABEL_ADMITTED`] on the StatefulSet.
+//!
+//! The annotations are not in the claim template, because that is immutable.
+
+use k8s_openapi::{
+    api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use kvfleet_crds::names::LABEL_ADMITTED;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    cluster::{
+        observe::{Observed, claims},
+        validate::Validated,
+    },
+    error::Error,
+    runtime::{adoption::controller, apply::Object, context::Context},
+};
+
+/// With label tracking, Argo CD takes an object without an owner for part of the application that `app.kubernetes.io/instance` names.
+const PRUNE_PROTECTION: [(&str, &str); 2] = [
+    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+];
+
+/// Adds the missing marks. An annotation that a user has set keeps its value.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed) -> Result<(), Error> {
+    let inherited = &validated.spec.inherited_metadata.annotations;
+    for claim in &observed.claims {
+        let missing: Map<String, Value> = PRUNE_PROTECTION
+            .into_iter()
+            .filter(|(key, _)| !claim.annotations().contains_key(*key) && !inherited.contains_key(*key))
+            .map(|(key, value)| (key.to_owned(), value.into()))
+            .collect();
+        if !missing.is_empty() && claims::cluster_of(claim) == Some(&validated.cluster_id) {
+            add::<PersistentVolumeClaim>(context, &claim.metadata, "annotations", missing.into()).await?;
+        }
+    }
+    let key = (validated.namespace.clone(), validated.names.stateful_set(observed.shard));
+    if let Some(set) = context.caches.stateful_set(&key)
+        && controller(&set.metadata).is_some_and(|owner| owner.uid == validated.owner.uid)
+        && !set.labels().contains_key(LABEL_ADMITTED)
+    {
+        add::<StatefulSet>(context, &set.metadata, "labels", json!({ LABEL_ADMITTED: "true" })).await?;
+    }
+    Ok(())
+}
+
+async fn add<K: Object>(context: &Context, live: &ObjectMeta, field: &str, entries: Value) -> Result<(), Error> {
+    if live.deletion_timestamp.is_some() {
+        return Ok(());
+    }
+    let [namespace, name] = [&live.namespace, &live.name].map(|text| text.as_deref().unwrap_or_default());
+    let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": live.resource_version, field: entries } }));
+    let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
+    match api.patch_metadata(name, &PatchParams::default(), &patch).await {
+        Ok(_) => Ok(()),
+        // The change of the object triggers another reconcile.
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+        Err(error) => Err(Error::kubernetes(format!("add {field} to {} {namespace}/{name}", K::kind(&())))(
+            error,
+        )),
+    }
+}

@@ -1,0 +1,65 @@
+//! A KvCluster that was stored under the more permissive rules of an earlier release.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use serde_json::{Value, json};
+
+use crate::{
+    expected::converged,
+    fleet::{Fleet, Route},
+    objects::{CLUSTER, Json, POD, SET},
+    run::Run,
+    world::site::{PROD, Site},
+};
+
+const DEFINITION: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/kvclusters.kvfleet.dev";
+
+/// Installs the definition, and waits until the API server accepts or refuses a new value that can never run.
+async fn install(run: &Run<'_>, definition: &Value, is_accepted: bool) -> Result<()> {
+    let rest = &run.fleet.plane.rest;
+    rest.merge(DEFINITION, &json!({ "spec": definition["spec"] })).await?;
+    let path = format!("{}?dryRun=All", CLUSTER.path(&run.namespace, PROD));
+    let probe = json!({ "spec": { "resources": { "limits": { "memory": "1m" } } } });
+    for _ in 0..600 {
+        if rest.call("PATCH", &path, &probe).await.is_ok() == is_accepted {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    bail!("the definition does not take effect")
+}
+
+#[tokio::test]
+async fn a_stored_value_that_can_never_run_restarts_nothing_and_blocks_no_edit() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::serving(&fleet, 0).await?;
+    run.fixed_point(converged).await?;
+    let [strict, _] = kvfleet_crds::definition::all();
+    let mut permissive = strict.clone();
+    for field in ["image", "resources/properties/limits"] {
+        let pointer = format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{field}");
+        let schema = permissive.pointer_mut(&pointer).and_then(Value::as_object_mut).unwrap();
+        schema.remove("x-kubernetes-validations");
+    }
+    install(&run, &permissive, true).await?;
+    run.edit_cluster(json!({ "resources": { "limits": { "memory": "512m" } }, "image": { "repository": "kvnode:dev" } }))
+        .await?;
+    install(&run, &strict, false).await?;
+
+    run.edit_cluster(json!({ "replicas": 5, "resources": { "limits": { "cpu": "2" } } }))
+        .await?;
+    let is_told = |site: &Site| {
+        let mut conditions = site.cluster().items("/status/conditions");
+        conditions.any(|condition| condition["reason"] == "InvalidSpec" && condition.text("/message").contains("resources.limits.memory"))
+    };
+    run.until_so("it has grown, and names the field", &|site| {
+        is_told(site) && site.groups[&0].voters().count() == 5
+    })
+    .await?;
+    let template = run.get(SET, "prod-s0")?["spec"]["template"].to_string();
+    ensure!(!template.contains("512m") && !template.contains("kvnode:dev"), "{template}");
+    ensure!(run.site.borrow().starts == 5, "a member was restarted");
+    run.give_up(POD);
+    run.delete(CLUSTER, PROD).await
+}

@@ -17,6 +17,19 @@ tests:
   - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="no-quota"}', values: 0+0x20}
   promql_expr_test:
   - {expr: ALERTS, eval_time: 20m, exp_samples: []}
+- name: a state that was asked for fires no alert
+  interval: 1m
+  input_series:
+  - {series: 'leader_election_master_status{job="kvfleet-operator", name="kvfleet", pod="active"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="early", type="Available", status="False", reason="Waking"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="fenced", type="Degraded", status="True", reason="MemberFenced"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_ready{namespace="b", name="asleep", cluster="off"}', values: 0+0x20}
+  - {series: 'kvfleet_tenant_cluster_on_hold{namespace="b", name="asleep", cluster="off"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="cache"}', values: 100+0x20}
+  - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="cache"}', values: 100+0x20}
+  - {series: 'kvfleet_tenant_evicts{namespace="a", name="cache"}', values: 1+0x20}
+  promql_expr_test:
+  - {expr: ALERTS, eval_time: 20m, exp_samples: []}
 - name: each alert fires for its own failure
   interval: 1m
   input_series:
@@ -26,6 +39,8 @@ tests:
   - {series: 'kvfleet_cluster_condition{namespace="a", name="silent", type="Available", status="Unknown"}', values: 1+0x20}
   - {series: 'kvfleet_cluster_condition{namespace="a", name="weak", type="Degraded", status="True"}', values: 1+0x20}
   - {series: 'kvfleet_tenant_ready{namespace="a", name="waiting"}', values: 0+0x20}
+  - {series: 'kvfleet_tenant_cluster_on_hold{namespace="b", name="waiting"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_evicts{namespace="b", name="full"}', values: 1+0x20}
   - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="full"}', values: 95+0x20}
   - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="full"}', values: 100+0x20}
   promql_expr_test:

@@ -1,4 +1,5 @@
 # Prometheus rules on the operator's metrics. The chart puts the name of the release's Lease in place of `kvfleet` in the first.
+# No alert fires for a state that a user has asked for: hibernation, a pause, a fenced member, or a full cache.
 groups:
 - name: kvfleet
   rules:
@@ -17,7 +18,7 @@ groups:
       summary: The operator is late for {{ $value }} objects of kind {{ $labels.kind }}.
       description: Their status may be old. The operator's log names them.
   - alert: KvfleetClusterUnavailable
-    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|NotFormed"}) == 1
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|Waking|NotFormed"}) == 1
     for: 1m
     labels: {severity: critical}
     annotations:
@@ -31,23 +32,25 @@ groups:
       summary: The operator cannot ask the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
       description: They may still serve. The condition Available says what is in the way.
   - alert: KvfleetClusterDegraded
-    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True"}) == 1
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!="MemberFenced"}) == 1
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
       description: Its condition Degraded says what is wrong and what to change.
   - alert: KvfleetTenantNotReady
-    expr: max by (namespace, name) (kvfleet_tenant_ready) == 0
+    expr: max by (namespace, name) (kvfleet_tenant_ready) == 0 unless on (namespace, name) kvfleet_tenant_cluster_on_hold
     for: 15m
     labels: {severity: warning}
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} is not ready.
       description: Its condition Ready says why.
   - alert: KvfleetTenantNearQuota
-    expr: max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
+    expr: >-
+      max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
+      unless on (namespace, name) kvfleet_tenant_evicts
     for: 15m
     labels: {severity: info}
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
-      description: At the quota its writes are refused, unless it evicts. Raise quota.storage, or delete records.
+      description: At the quota its writes are refused. Raise quota.storage, or delete records.

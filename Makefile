@@ -147,7 +147,7 @@ faults: ## the proof with real processes, a few rounds of each fault
 	$(FAULTS) --test-threads=3
 test-faults: ## the whole proof with real processes: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 MiB over one key, tenants of 1 and 4 GiB deleted
 	cargo build --locked --release -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 $(FAULTS) --nocapture --test-threads=1
+	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: proof/upgrade-from names the program before. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1

@@ -264,6 +264,9 @@ pub struct DiskRoom {
     pub room: u64,
 }
 
+/// A member on a smaller file system accepts no data, unless `--disk-reserve` is set: the storage engine's journal alone takes 64 MB.
+pub const MIN_FILE_SYSTEM_BYTES: u64 = 96 << 20;
+
 /// From this feature level on, every member of a group forwards the requests of tenants of other shards.
 pub const LEVEL_SHARDS: u32 = 4;
 

@@ -60,6 +60,8 @@ pub struct Shape {
     pub members: usize,
     /// Their disks.
     pub disks: Disks,
+    /// Size of each volume with [`Disks::Volumes`], bytes.
+    pub volume_bytes: u64,
     /// What they run at first; none: the program under test.
     pub program: Option<Program>,
     /// More arguments for every member.
@@ -80,6 +82,7 @@ impl Shape {
         Shape {
             members: 3,
             disks,
+            volume_bytes: 2 << 30,
             program: None,
             arguments: Vec::new(),
             descriptors: None,
@@ -164,7 +167,9 @@ impl Fleet {
                 // A volume is mounted there.
                 data: fleet.directory.join(&name).join("data"),
                 log: fleet.directory.join(format!("{name}.log")),
-                volume: own_disk.then(|| Volume::new(&fleet.directory, &name)).transpose()?,
+                volume: own_disk
+                    .then(|| Volume::new(&fleet.directory, &name, fleet.shape.volume_bytes))
+                    .transpose()?,
                 memory: fleet.shape.memory.map(|bytes| Memory::new(&group, bytes)).transpose()?,
                 name,
                 program: program.clone(),

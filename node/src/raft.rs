@@ -34,7 +34,7 @@ pub(crate) use engine::encoding::fuzzing;
 pub use engine::encoding::{Admission, Barrier, Change, JoinAnswer, JoinRequest, ReleaseAnswer, ReleaseRequest};
 pub use error::{InitializeError, MembershipError, MembershipRefusal, NotEverywhere, ProposeError, ReadError, StartError, TransferError};
 pub use group::Group;
-pub use leadership::{leader_health::Stall, status::GroupStatus};
+pub use leadership::{disk_stall::Stall, status::GroupStatus};
 pub use logged_entry::Logged;
 pub use membership::{
     ask_group::{AskGroupError, join, release},

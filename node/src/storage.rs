@@ -4,9 +4,11 @@
 //! means (`state` has keys and values; only the row that names the [`FORMAT`] is known here), and any way to read the newest rows while a
 //! batch is being written: fjall 3.1 shows parts of it then, so a reader is opened between batches and lives on unchanged.
 
+mod budget;
 mod calls;
 mod counted;
 mod durable;
+mod engine;
 mod error;
 mod fjall_store;
 mod flush_watch;
@@ -15,10 +17,14 @@ mod free_space;
 mod generations;
 mod keyspace;
 mod loading;
+mod maintenance;
 mod open_keyspaces;
+mod reclaim;
 mod row_cache;
 mod store;
+mod tree_usage;
 
+pub use budget::VolumeBudget;
 pub use calls::{Call, Calls};
 pub(crate) use counted::Counted;
 pub use error::{StoreError, is_full};
@@ -27,5 +33,6 @@ pub use flush_watch::{FlushFigures, FlushWatch, Looking};
 pub use format::{FORMAT, FORMAT_KEY, check as check_format};
 pub use free_space::{Space, space};
 pub use generations::FjallStores;
-pub use keyspace::{Keyspace, MEMTABLE_BYTES, PerKeyspace};
+pub use keyspace::{Keyspace, PerKeyspace};
+pub use maintenance::{Maintenance, MaintenanceGuard};
 pub use store::{Direction, Incoming, KeyRange, NoReader, Reader, Row, Rows, Store, Stores, Write};

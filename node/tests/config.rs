@@ -28,6 +28,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("maxBatch", "128", Some("0")),
     ("compressAbove", "64Ki", Some("4KB")),
     ("diskReserve", "512Mi", Some("512 MB")),
+    ("diskTimeout", "2m", Some("1s")),
     ("historyBytes", "64Mi", Some("much")),
     ("historyRetention", "1h", Some("200h")),
     ("drainDelay", "2s", Some("2h")),

@@ -13,9 +13,6 @@ use anyhow::{Context, Result};
 
 use super::tool;
 
-/// Holds a log, a store and their spares many times over; the image is sparse.
-const SIZE: u64 = 2 << 30;
-
 /// Held while an image is attached: `losetup` finds a free device and claims it in two steps.
 static LOOP_DEVICES: Mutex<()> = Mutex::new(());
 
@@ -30,11 +27,11 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Makes a file system in `<folder>/<name>.img` and mounts it at `<folder>/<name>`.
+    /// Makes a file system of `bytes` in the sparse image `<folder>/<name>.img` and mounts it at `<folder>/<name>`.
     ///
     /// # Errors
     /// When the caller is not root, or a tool fails.
-    pub(super) fn new(folder: &Path, name: &str) -> Result<Self> {
+    pub(super) fn new(folder: &Path, name: &str, bytes: u64) -> Result<Self> {
         let image = format!("{name}.img");
         let [power, image, mount] = ["power", &image, name].map(|name| folder.join(name).display().to_string());
         if !Path::new(&power).is_file() {
@@ -42,7 +39,7 @@ impl Volume {
             tool::run("cc", &["-O1", "-Wall", "-o", &power, source])?;
         }
         std::fs::create_dir_all(&mount)?;
-        File::create(&image)?.set_len(SIZE)?;
+        File::create(&image)?.set_len(bytes)?;
         let lazy = "lazy_itable_init=1,lazy_journal_init=1,nodiscard";
         tool::run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", lazy, &image])?;
         let device = {

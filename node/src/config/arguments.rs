@@ -128,7 +128,9 @@ settings! {
     compress_above: "compress-above", "KVNODE_COMPRESS_ABOVE", "compressAbove", "BYTES", Some("4Ki"), Some("4Ki"),
         "Messages between members of this size or more are compressed when that makes them smaller; 0: never";
     disk_reserve: "disk-reserve", "KVNODE_DISK_RESERVE", "diskReserve", "BYTES", None, None,
-        "Free disk space below which writes that add data are refused; when not set: the larger of 5% of the file system and 240Mi";
+        "Free disk space below which writes that add data are refused; when not set: an eighth of the file system plus the storage engine's working space, at most 256Mi, but at least 5% of the file system";
+    disk_timeout: "disk-timeout", "KVNODE_DISK_TIMEOUT", "diskTimeout", "DURATION", Some("45s"), Some("45s"),
+        "How long a call to the disk may hang before the process exits, at least 2s; it exits only while another member leads whose disk works";
     history_bytes: "history-bytes", "KVNODE_HISTORY_BYTES", "historyBytes", "BYTES", None, None,
         "How much of the changes of records is kept for GET /changes; 0: only the last in memory; when not set: the smaller of 1Gi and a tenth of the file system";
     history_retention: "history-retention", "KVNODE_HISTORY_RETENTION", "historyRetention", "DURATION", None, None,

@@ -35,6 +35,7 @@ pub(super) fn check(merged: Merged, alone: bool) -> Result<Config, ConfigError> 
         max_batch,
         compress_above,
         disk_reserve,
+        disk_timeout,
         history_bytes,
         history_retention,
         drain_delay,
@@ -139,6 +140,7 @@ pub(super) fn check(merged: Merged, alone: bool) -> Result<Config, ConfigError> 
         raft,
         compress_above,
         disk_reserve,
+        disk_timeout: always("diskTimeout", disk_timeout)?.parse(disk_timeout_of)?,
         history,
         levels,
         drain_delay,
@@ -156,6 +158,13 @@ fn delay(text: &str) -> Result<Duration, String> {
         // A supervisor kills the process after its grace period, and requests in flight need some of that.
         delay if delay.as_secs() > 30 => Err("is too long: at most 30s".to_owned()),
         delay => Ok(delay),
+    }
+}
+
+fn disk_timeout_of(text: &str) -> Result<Duration, String> {
+    match value::duration(text)? {
+        short if short.as_secs() < 2 => Err("is too short: at least 2s, so that a leader can hand over before it exits".to_owned()),
+        timeout => Ok(timeout),
     }
 }
 

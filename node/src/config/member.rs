@@ -26,6 +26,8 @@ pub struct Config {
     pub compress_above: u64,
     /// What is kept free on the disk, bytes; none: chosen by the size of the file system.
     pub disk_reserve: Option<u64>,
+    /// Time for which a call to the disk may hang, while another member leads, before the process exits.
+    pub disk_timeout: Duration,
     /// What is kept of the changes of records.
     pub history: History,
     /// The feature levels that the program knows, or pretends to.

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_api::admin::Role;
+use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
 
 use crate::{
     history::Feeds,
@@ -22,22 +22,16 @@ use crate::{
     metrics::{Figure, parts},
     peer::Transport,
     raft::{Group, Stall},
-    storage::{self, MEMTABLE_BYTES, Space},
+    storage::{self, Maintenance, Space, VolumeBudget},
 };
 
-/// How often the free space is asked for: in less than this no disk writes the smallest default reserve.
+/// Interval between two measurements of the free space.
 const ROOM: Duration = Duration::from_millis(250);
+/// The same while less than [`LITTLE_ROOM`] is left and the free space changes.
+const ROOM_WHEN_FILLING: Duration = Duration::from_millis(50);
+const LITTLE_ROOM: u64 = 1 << 30;
 /// How often the writes under way are looked at.
 const STALLS: Duration = Duration::from_millis(50);
-/// A disk that keeps a write waiting for this long ends the process: its successor finds out whether the disk works.
-const HUNG: Duration = Duration::from_secs(3);
-/// The least reserve that is chosen by itself, beside twice the memtables.
-const LEAST_RESERVE: u64 = 128 << 20;
-
-/// What is kept free: the given number of bytes, or the larger of 5% of the file system and 128 MiB plus twice the memtables.
-fn reserve(given: Option<u64>, space: Space) -> u64 {
-    given.unwrap_or_else(|| (space.total / 20).max(LEAST_RESERVE + 2 * MEMTABLE_BYTES))
-}
 
 /// The file system of the data directory as it was last seen, and the transport that tells others of it.
 #[derive(Clone)]
@@ -47,21 +41,30 @@ pub(super) struct DiskSpace {
     free: Arc<AtomicU64>,
     answers: Arc<AtomicBool>,
     feeds: Feeds,
+    maintenance: Maintenance,
     transport: Transport,
 }
 
 impl DiskSpace {
     /// Looks at the file system of `directory`, before the first request.
-    pub(super) fn new(directory: &Path, reserve: Option<u64>, feeds: Feeds, transport: Transport) -> DiskSpace {
+    pub(super) fn new(directory: &Path, reserve: Option<u64>, feeds: Feeds, maintenance: Maintenance, transport: Transport) -> DiskSpace {
         let space = DiskSpace {
             directory: directory.into(),
             reserve,
             free: Arc::default(),
             answers: Arc::new(AtomicBool::new(true)),
             feeds,
+            maintenance,
             transport,
         };
         space.look();
+        let volume = space.transport.disk_space().volume();
+        if let Some(bytes) = volume.filter(|bytes| reserve.is_none() && *bytes < MIN_FILE_SYSTEM_BYTES) {
+            tracing::error!(
+                bytes,
+                "the volume is too small for any data, so writes are refused: expand it to at least 256Mi"
+            );
+        }
         space
     }
 
@@ -85,25 +88,44 @@ impl DiskSpace {
         parts::history(self.feeds.figures())
     }
 
-    fn look(&self) {
-        let found = storage::space(&self.directory);
+    /// Free bytes above the reserve.
+    fn room(&self, space: Space) -> u64 {
+        let default = || VolumeBudget::new(Some(space.total)).reserve_bytes(|| self.maintenance.headroom_bytes());
+        space.free.saturating_sub(self.reserve.unwrap_or_else(default))
+    }
+
+    /// The file system and its room. History is dropped before the room is reported as 0: the records have no other copy here.
+    fn measure(&self) -> std::io::Result<(Space, u64)> {
+        let mut space = storage::space(&self.directory)?;
+        let mut room = self.room(space);
+        if room == 0 {
+            self.feeds.give_way();
+            space = storage::space(&self.directory)?;
+            room = self.room(space);
+        }
+        Ok((space, room))
+    }
+
+    /// Measures and publishes the room. Returns the pause before the next measurement.
+    fn look(&self) -> Duration {
+        let found = self.measure();
         let answered = self.answers.swap(found.is_ok(), Ordering::Relaxed);
         match found {
-            Ok(space) => {
-                self.free.store(space.free, Ordering::Relaxed);
-                let room = space.free.saturating_sub(reserve(self.reserve, space));
-                if room == 0 {
-                    // Before writes are refused for long: the records have no other copy here.
-                    self.feeds.give_way();
-                }
+            Ok((space, room)) => {
+                let has_changed = self.free.swap(space.free, Ordering::Relaxed) != space.free;
+                self.maintenance.set_room(room);
                 self.transport.disk_space().set_own(room);
                 self.transport.disk_space().set_volume(space.total);
+                if has_changed && room < LITTLE_ROOM {
+                    return ROOM_WHEN_FILLING;
+                }
             }
             Err(error) if answered => {
                 tracing::warn!(%error, directory = %self.directory.display(), "the file system does not say how much is free");
             }
             Err(_) => {}
         }
+        ROOM
     }
 }
 
@@ -113,34 +135,27 @@ pub(super) struct DiskWatch {
 }
 
 impl DiskWatch {
-    /// Watches the disk of the member that `group` is; `requests` are those of its data port.
-    pub(super) fn start(space: DiskSpace, group: Group, requests: Cut) -> std::io::Result<DiskWatch> {
+    /// Watches the disk of the member that `group` is; `requests` are those of its data port. A call that hangs for `timeout` ends
+    /// the process, but only while another member leads: otherwise the exit would cost the reads and gain nothing.
+    pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration, requests: Cut) -> std::io::Result<DiskWatch> {
         let wanted = Arc::new(());
         let (watched, transport) = (Arc::downgrade(&wanted), space.transport.clone());
         std::thread::Builder::new().name("disk-room".to_owned()).spawn(move || {
             while watched.strong_count() > 0 {
-                std::thread::sleep(ROOM);
-                space.look();
+                std::thread::sleep(space.look());
             }
         })?;
         let watched = Arc::downgrade(&wanted);
         std::thread::Builder::new().name("disk-watch".to_owned()).spawn(move || {
             while watched.strong_count() > 0 {
                 std::thread::sleep(STALLS);
-                let stall = group.stall().filter(|stall| stall.since >= HUNG);
-                if let Some(stall) = stall.filter(|_| others_vote(&group)) {
+                if let Some(stall) = group.isolated_stall(timeout) {
                     end(&stall, &transport, &requests);
                 }
             }
         })?;
         Ok(DiskWatch { _wanted: wanted })
     }
-}
-
-/// A member alone would only be away longer: no other can take over from it.
-fn others_vote(group: &Group) -> bool {
-    let status = group.status();
-    status.role != Some(Role::Primary) || status.members.iter().filter(|member| member.voter).count() > 1
 }
 
 /// Ends the process, whatever hangs in it.
@@ -160,20 +175,4 @@ fn end(stall: &Stall, transport: &Transport, requests: &Cut) -> ! {
         std::process::abort()
     });
     std::process::exit(1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{LEAST_RESERVE, MEMTABLE_BYTES, Space, reserve};
-
-    #[test]
-    fn the_reserve_is_what_was_given_or_grows_with_the_disk() {
-        let space = |total: u64| Space { total, free: total };
-        let least = LEAST_RESERVE + 2 * MEMTABLE_BYTES;
-        assert_eq!(least, 256 << 20, "docs/operations.md says 256 MiB");
-        assert_eq!(reserve(Some(5), space(1 << 40)), 5);
-        assert_eq!(reserve(Some(0), space(1 << 40)), 0);
-        assert_eq!(reserve(None, space(1 << 30)), least);
-        assert_eq!(reserve(None, space(100 << 30)), 5 << 30);
-    }
 }

@@ -9,7 +9,15 @@ use tokio::{
 };
 
 use super::{admin_port::AdminPort, disk_watch::DiskWatch, duties::Duties, error::LifecycleError, process::Process, temporary::Temporary};
-use crate::{admin::Member, data_dir::DataDir, history::Feeds, http::Server, peer::Transport, relay::Relay, storage::Looking};
+use crate::{
+    admin::Member,
+    data_dir::DataDir,
+    history::Feeds,
+    http::Server,
+    peer::Transport,
+    relay::Relay,
+    storage::{Looking, MaintenanceGuard},
+};
 
 /// A member whose stores are open and whose ports serve.
 pub(super) struct Open<'a> {
@@ -32,6 +40,7 @@ pub(super) struct Open<'a> {
     /// Watches as long as this is there, so also while the member closes.
     pub(super) _disk_watch: DiskWatch,
     pub(super) _flush_watch: Looking,
+    pub(super) _maintenance: MaintenanceGuard,
     // Last, so that it goes when nothing uses it any more.
     pub(super) temporary: Option<Temporary>,
 }

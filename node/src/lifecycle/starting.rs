@@ -27,6 +27,7 @@ use crate::{
     config::{Data, Mode},
     data_dir::{self, DataDir},
     raft::{Group, GroupSettings},
+    storage::Maintenance,
     tls::TlsDirectory,
 };
 
@@ -126,7 +127,14 @@ async fn open_locked(
         health: health.clone(),
         registry: Arc::clone(&process.registry),
     };
-    let disk = DiskSpace::new(data_dir.path(), config.disk_reserve, feeds.clone(), transport.clone());
+    let maintenance = Maintenance::new(flushes.clone());
+    let disk = DiskSpace::new(
+        data_dir.path(),
+        config.disk_reserve,
+        feeds.clone(),
+        maintenance.clone(),
+        transport.clone(),
+    );
     let used = Used::watch(data_dir.path().to_owned()).map_err(LifecycleError::no_thread("the disk"))?;
     let admin_port = admin_port::open(&ports.admin, tls.clone(), admin::router(member.clone()))?;
     let (data_port, relay) = data_port::open(process, identity.cluster, &token_keys, tls, group.clone(), views, feeds.clone())?;
@@ -139,8 +147,12 @@ async fn open_locked(
         flushes.clone(),
         Arc::clone(&relay),
     );
-    let disk_watch = DiskWatch::start(disk, group.clone(), data_port.cutter()).map_err(LifecycleError::no_thread("the disk"))?;
-    let flush_watch = flushes.start().map_err(LifecycleError::no_thread("the storage engine"))?;
+    let disk_watch = DiskWatch::start(disk, group.clone(), config.disk_timeout, data_port.cutter());
+    let disk_watch = disk_watch.map_err(LifecycleError::no_thread("the disk"))?;
+    let watched = group.clone();
+    let flush_watch = flushes.start(move || watched.stall().is_some_and(|stall| stall.since.as_secs() >= 1));
+    let flush_watch = flush_watch.map_err(LifecycleError::no_thread("the storage engine"))?;
+    let maintenance = maintenance.start().map_err(LifecycleError::no_thread("the storage engine"))?;
 
     health.started(move || flushes.check().and_then(|()| group.readiness()));
     tracing::info!(
@@ -175,6 +187,7 @@ async fn open_locked(
         failures: Mutex::new(stores.failures),
         _disk_watch: disk_watch,
         _flush_watch: flush_watch,
+        _maintenance: maintenance,
         temporary,
     })
 }

@@ -17,14 +17,11 @@ use crate::{
     log::{self, Wal},
     panics,
     state::{Level, Machine, Views},
-    storage::{self, FjallStore, FjallStores, FlushWatch, MEMTABLE_BYTES},
+    storage::{self, FjallStore, FjallStores, FlushWatch, VolumeBudget},
 };
 
 /// How often a member that found its disk full at the start looks again.
 const LOOK_FOR_SPACE: Duration = Duration::from_secs(1);
-
-/// The most bytes of history that are chosen by themselves.
-const HISTORY: u64 = 1 << 30;
 
 /// What a member keeps on its disk, open.
 pub(super) struct Stores {
@@ -45,26 +42,24 @@ pub(super) async fn open(
     can_be_replaced: bool,
     history: config::History,
 ) -> Result<Stores, LifecycleError> {
-    let (log, failures) = open_log(data_dir).await?;
+    let path = data_dir.path().to_owned();
+    let budget = tokio::task::spawn_blocking(move || VolumeBudget::new(storage::space(&path).ok().map(|space| space.total))).await?;
+    let (log, failures) = open_log(data_dir, budget).await?;
     let quarantine = can_be_replaced.then(|| data_dir.path().to_owned());
     let directory = data_dir.state_machine();
     let (mut machine, views, flushes) = when_there_is_space("the state machine", move || {
-        open_state_machine(&directory, highest, quarantine.clone())
+        open_state_machine(&directory, highest, quarantine.clone(), budget)
     })
     .await?;
     check_complete(data_dir.path(), &log, machine.applied().map(|applied| applied.index))?;
     // After the check: what does not fit the state is dropped.
     let (directory, view) = (data_dir.history(), views.latest());
     let owed = Box::new(views.clone());
-    let opening = move || {
-        history::open(
-            directory.clone(),
-            bounds(&directory, history),
-            owed,
-            view.revision(),
-            view.stamp_ms(),
-        )
+    let bounds = history::Bounds {
+        bytes: history.bytes.unwrap_or(budget.history_bytes()),
+        retention: history.retention,
     };
+    let opening = move || history::open(directory, bounds, owed, view.revision(), view.stamp_ms());
     let (writer, feeds) = tokio::task::spawn_blocking(opening).await?;
     machine.tell(Box::new(writer));
     Ok(Stores {
@@ -77,17 +72,7 @@ pub(super) async fn open(
     })
 }
 
-/// Unless configured, history is a small part of the disk.
-fn bounds(directory: &Path, history: config::History) -> history::Bounds {
-    let config::History { bytes, retention } = history;
-    let chosen = || storage::space(directory.parent().unwrap_or(directory)).map_or(HISTORY, |space| HISTORY.min(space.total / 10));
-    history::Bounds {
-        bytes: bytes.unwrap_or_else(chosen),
-        retention,
-    }
-}
-
-async fn open_log(data_dir: &DataDir) -> Result<(Wal, mpsc::UnboundedReceiver<String>), LifecycleError> {
+async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc::UnboundedReceiver<String>), LifecycleError> {
     let (failed, failures) = mpsc::unbounded_channel();
     let directory = data_dir.log();
     let on_fatal: Arc<dyn Fn(std::io::Error) + Send + Sync> = Arc::new(move |error: std::io::Error| {
@@ -95,9 +80,12 @@ async fn open_log(data_dir: &DataDir) -> Result<(Wal, mpsc::UnboundedReceiver<St
         let _ = failed.send(format!("the write-ahead log failed: {error}"));
     });
     let log = when_there_is_space("the write-ahead log", move || {
+        let defaults = log::Options::default();
         let options = log::Options {
+            segment_bytes: budget.segment_bytes(),
+            first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
             on_fatal: Arc::clone(&on_fatal),
-            ..log::Options::default()
+            ..defaults
         };
         Ok(Wal::open(&directory, options)?)
     });
@@ -109,10 +97,11 @@ fn open_state_machine(
     directory: &Path,
     highest: Level,
     quarantine: Option<PathBuf>,
+    budget: VolumeBudget,
 ) -> Result<(Machine<FjallStore>, Views, FlushWatch), LifecycleError> {
     let note = move |reason: &str| {
         // An engine that gives up for want of space has met no damage, and the next start may find some.
-        let has_room = |directory: &PathBuf| storage::space(directory).is_ok_and(|space| space.free > MEMTABLE_BYTES);
+        let has_room = |directory: &PathBuf| storage::space(directory).is_ok_and(|space| space.free > budget.memtable_bytes());
         if let Some(directory) = quarantine.filter(has_room)
             && let Err(error) = data_dir::quarantine(&directory, reason)
         {

@@ -16,6 +16,17 @@ use tokio::time::Instant;
 /// A member that has said nothing for this long is not counted on.
 const FRESH: Duration = Duration::from_secs(5);
 
+/// Sent in place of the room while the sender's disk is stalled. A member that does not know this value reads it as ample room.
+const STALLED: u64 = u64::MAX - 1;
+
+/// The last report of another member.
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    room: u64,
+    is_stalled: bool,
+    heard: Instant,
+}
+
 /// Free space by member.
 #[derive(Debug)]
 pub struct DiskSpace {
@@ -24,7 +35,8 @@ pub struct DiskSpace {
     volume: AtomicU64,
     /// Something here waits for space, whatever the file system says is free.
     blocked: AtomicBool,
-    others: Mutex<BTreeMap<u64, (u64, Instant)>>,
+    stalled: AtomicBool,
+    others: Mutex<BTreeMap<u64, Report>>,
 }
 
 impl Default for DiskSpace {
@@ -33,6 +45,7 @@ impl Default for DiskSpace {
             own: AtomicU64::new(u64::MAX),
             volume: AtomicU64::new(0),
             blocked: AtomicBool::new(false),
+            stalled: AtomicBool::new(false),
             others: Mutex::default(),
         }
     }
@@ -68,22 +81,57 @@ impl DiskSpace {
         }
     }
 
-    /// Another member's, bytes; none when it has said nothing lately.
-    pub fn of(&self, member: u64) -> Option<u64> {
-        let (bytes, heard) = *self.lock().get(&member)?;
-        (heard.elapsed() <= FRESH).then_some(bytes)
+    /// Sets whether a call of this member has been waiting for its disk.
+    pub fn set_stalled(&self, stalled: bool) {
+        self.stalled.store(stalled, Ordering::Relaxed);
     }
 
-    pub(super) fn hear(&self, member: u64, bytes: u64) {
-        let now = Instant::now();
-        let mut others = self.lock();
-        // Members that left are forgotten when a new one comes, so the table stays as small as the group.
-        if others.insert(member, (bytes, now)).is_none() {
-            others.retain(|_, (_, heard)| now.saturating_duration_since(*heard) <= FRESH);
+    /// The value for the `room` field of a frame.
+    pub(super) fn advertised(&self) -> u64 {
+        if self.stalled.load(Ordering::Relaxed) {
+            STALLED
+        } else {
+            self.own()
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, (u64, Instant)>> {
+    /// Another member's, bytes; none when it has said nothing lately.
+    pub fn of(&self, member: u64) -> Option<u64> {
+        self.report(member).map(|report| report.room)
+    }
+
+    /// Whether the last frame of `member` is recent and reported a stalled disk.
+    pub fn is_stalled(&self, member: u64) -> bool {
+        self.report(member).is_some_and(|report| report.is_stalled)
+    }
+
+    /// Whether [`DiskSpace::is_stalled`] holds for any other member.
+    pub fn is_any_peer_stalled(&self) -> bool {
+        self.lock()
+            .values()
+            .any(|report| report.is_stalled && report.heard.elapsed() <= FRESH)
+    }
+
+    fn report(&self, member: u64) -> Option<Report> {
+        self.lock().get(&member).copied().filter(|report| report.heard.elapsed() <= FRESH)
+    }
+
+    pub(super) fn hear(&self, member: u64, advertised: u64) {
+        let heard = Instant::now();
+        let mut others = self.lock();
+        let is_stalled = advertised == STALLED;
+        let room = if is_stalled {
+            others.get(&member).map_or(u64::MAX, |report| report.room)
+        } else {
+            advertised
+        };
+        // Members that left are forgotten when a new one comes, so the table stays as small as the group.
+        if others.insert(member, Report { room, is_stalled, heard }).is_none() {
+            others.retain(|_, report| heard.saturating_duration_since(report.heard) <= FRESH);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Report>> {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -103,5 +151,16 @@ mod tests {
         assert_eq!(space.own(), 0);
         space.set_blocked(false);
         assert_eq!(space.own(), 7);
+    }
+
+    #[test]
+    fn a_stall_reaches_the_peer_and_leaves_the_last_room_in_force() {
+        let (sender, receiver) = (DiskSpace::default(), DiskSpace::default());
+        sender.set_own(0);
+        for stalled in [false, true, false] {
+            sender.set_stalled(stalled);
+            receiver.hear(2, sender.advertised());
+            assert_eq!((receiver.is_stalled(2), receiver.of(2)), (stalled, Some(0)));
+        }
     }
 }

@@ -50,7 +50,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(
                 target: ends.target,
                 clock_ms,
                 stamp_ms,
-                room: piggyback.space.own(),
+                room: piggyback.space.advertised(),
                 request: outgoing.request,
             };
             frame::write(&mut bytes, &header, &outgoing.body.bytes);

@@ -16,7 +16,7 @@ use super::{
         types::LogId,
     },
     error::{InitializeError, MembershipError, NotEverywhere, ProposeError, ReadError, StartError, TransferError},
-    leadership::{heartbeats, leader_health::Stall, status::GroupStatus, transfer::transfer},
+    leadership::{disk_stall::Stall, heartbeats, status::GroupStatus, transfer::transfer},
     membership::{finish::finish_changes, form::initialize, join::Gatekeeper, removal::learn_of_removal, report},
     network::Network,
     parts::Parts,
@@ -185,7 +185,12 @@ impl Group {
 
     /// What has waited longest for this member's disk, if anything waits: one call of the log, or of the state machine.
     pub fn stall(&self) -> Option<Stall> {
-        self.parts.health.stall()
+        self.parts.health.disk.current()
+    }
+
+    /// The stall, if it has lasted `limit` while another member leads whose disk works.
+    pub fn isolated_stall(&self, limit: std::time::Duration) -> Option<Stall> {
+        self.parts.health.disk.isolated(limit)
     }
 
     /// Stops taking part, at once: other members see this one as lost. Hand leadership over first. Returns when everything applied is

@@ -170,6 +170,7 @@ fn answered(parts: &Parts, result: StreamAppendResult<Types>) -> Answered {
 /// Also from a leader that has been replaced: what it says of its time is true.
 fn hear(parts: &Parts, call: &AppendCall) {
     parts.retention.hear(call.unneeded);
+    parts.health.disk.record_append(call.request.vote.leader_id.voted_for);
     if let Some(told) = call.told {
         parts.freshness.hear(told);
     }

@@ -5,30 +5,23 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use bytes::Bytes;
-use fjall::{Database, PersistMode, Readable, Snapshot};
+use fjall::{PersistMode, Readable};
 
 use super::{
     calls::Calls,
+    engine::{BatchSnapshot, Engine},
     error::StoreError,
     flush_watch::FlushWatch,
     free_space::{Space, space},
     keyspace::Keyspace,
-    open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
+    open_keyspaces::OpenKeyspaces,
     row_cache::RowCache,
     store::{Direction, KeyRange, NoReader, Reader, Row, Rows, Store, Stores, Write},
 };
-use crate::descriptors::Shares;
-
-/// Beyond it a read goes to the files' pages. It is no bound on resident memory when values are large.
-const BLOCK_CACHE_BYTES: u64 = 16 << 20;
-/// However few processors there are: a single worker waits for room in the queue that it alone empties, for good. Of several the first only
-/// flushes, and spins while all others compact; so one flushes and two compact. What is left of the danger: [`super::flush_watch`].
-const WORKER_THREADS: usize = 3;
-const _: () = assert!(WORKER_THREADS >= 2, "a single worker can wait for itself");
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
@@ -41,8 +34,8 @@ pub struct FjallStore {
 }
 
 struct Opened {
-    database: Database,
-    keyspaces: Arc<OpenKeyspaces>,
+    snapshot: BatchSnapshot,
+    engine: Arc<Engine>,
     cache: Arc<RowCache>,
     /// Counts batches, for the cache.
     batch: u64,
@@ -86,7 +79,7 @@ impl FjallStore {
 
     fn show_flushes(&self) {
         if let Some(opened) = &self.opened {
-            self.flushes.follow(&opened.keyspaces, &self.directory);
+            self.flushes.follow(&opened.engine);
         }
     }
 
@@ -96,7 +89,7 @@ impl FjallStore {
     }
 
     pub(super) fn tree(&self, keyspace: Keyspace) -> Result<&fjall::Keyspace, StoreError> {
-        Ok(self.opened()?.keyspaces.get(keyspace))
+        Ok(self.opened()?.engine.keyspaces.get(keyspace))
     }
 
     fn opened(&self) -> Result<&Opened, StoreError> {
@@ -106,46 +99,60 @@ impl FjallStore {
 
 impl Opened {
     fn new(directory: &Path) -> Result<Self, StoreError> {
-        let database = Database::builder(directory)
-            .cache_size(BLOCK_CACHE_BYTES)
-            .max_journaling_size(JOURNAL_BYTES)
-            .worker_threads(WORKER_THREADS)
-            .max_cached_files(Some(Shares::now().store))
-            .open()
-            .map_err(StoreError::open(directory))?;
-        let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);
+        let engine = Arc::new(Engine::open(directory)?);
         Ok(Opened {
-            database,
-            keyspaces,
+            snapshot: engine.latest(),
+            engine,
             cache: Arc::new(RowCache::new()),
             batch: 0,
         })
+    }
+
+    /// Disk space that deleting `key` will free, approximately: the row and its tombstone.
+    fn deleted_bytes(&self, keyspace: Keyspace, key: &[u8]) -> u64 {
+        let options = keyspace.options();
+        let cached = options.cached.then(|| self.cache.get(keyspace, key, self.batch)).flatten();
+        let value = match cached {
+            Some(row) => row.map_or(0, |row| row.len() as u64),
+            // Reads the index only. An error is left to the next read of the row to report.
+            None if options.has_large_rows() => self.engine.keyspaces.get(keyspace).size_of(key).ok().flatten().map_or(0, u64::from),
+            None => 0,
+        };
+        2 * key.len() as u64 + value
     }
 }
 
 impl Store for FjallStore {
     fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError> {
         let rows = batch.len();
-        let Opened {
-            database,
-            keyspaces,
-            cache,
-            batch: number,
-        } = self.opened.as_mut().ok_or(StoreError::Reopening)?;
+        let opened = self.opened.as_mut().ok_or(StoreError::Reopening)?;
+        let engine = &opened.engine;
         // `Buffer` hands the batch to the operating system: a killed process loses nothing, and an fsync per batch is not paid.
-        let mut pending = database.batch().durability(Some(PersistMode::Buffer));
+        let mut pending = engine.database.batch().durability(Some(PersistMode::Buffer));
+        let (mut written, mut deleted) = (0, Vec::new());
         for Write { keyspace, key, value } in &batch {
-            let tree = keyspaces.get(*keyspace);
+            let tree = engine.keyspaces.get(*keyspace);
+            written += key.len() + value.as_ref().map_or(0, Bytes::len);
             match value {
                 Some(value) => pending.insert(tree, key.as_slice(), value.as_ref()),
-                None => pending.remove(tree, key.as_slice()),
+                None => {
+                    deleted.push((*keyspace, opened.deleted_bytes(*keyspace, key)));
+                    pending.remove(tree, key.as_slice());
+                }
             }
         }
         // fjall makes a batch visible when it is in the journal. What `commit` does after that is to wait, if flushes or compactions are
         // behind, which may take many seconds.
-        let (before, visible) = (database.visible_seqno(), database.clone());
-        let committed = self.calls.until(move || visible.visible_seqno() > before, || pending.commit());
-        committed.map_err(|source| StoreError::Write { rows, source })?;
+        let (before, visible) = (engine.database.visible_seqno(), engine.database.clone());
+        let committed = self
+            .calls
+            .until(move || visible.visible_seqno() > before, || engine.commit(pending));
+        opened.snapshot = committed.map_err(|source| StoreError::Write { rows, source })?;
+        engine.written_bytes.fetch_add(written as u64, Ordering::Relaxed);
+        for (keyspace, bytes) in deleted {
+            engine.deleted_bytes.get(keyspace).fetch_add(bytes, Ordering::Relaxed);
+        }
+        let Opened { cache, batch: number, .. } = opened;
         *number += 1;
         for Write { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
             cache.written(*keyspace, key, value.as_ref(), *number);
@@ -156,8 +163,8 @@ impl Store for FjallStore {
     fn reader(&self) -> Arc<dyn Reader> {
         match &self.opened {
             Some(opened) => Arc::new(FjallReader {
-                snapshot: opened.database.snapshot(),
-                keyspaces: Arc::clone(&opened.keyspaces),
+                snapshot: Arc::clone(&opened.snapshot),
+                keyspaces: Arc::clone(&opened.engine.keyspaces),
                 cache: Arc::clone(&opened.cache),
                 batch: opened.batch,
             }),
@@ -166,7 +173,7 @@ impl Store for FjallStore {
     }
 
     fn persist(&mut self) -> Result<(), StoreError> {
-        let persisted = self.opened()?.database.persist(PersistMode::SyncAll);
+        let persisted = self.opened()?.engine.database.persist(PersistMode::SyncAll);
         persisted.map_err(|source| StoreError::Persist { source })
     }
 
@@ -191,7 +198,7 @@ impl Store for FjallStore {
     }
 
     fn disk_bytes(&self) -> Result<u64, StoreError> {
-        let bytes = self.opened()?.database.disk_space();
+        let bytes = self.opened()?.engine.database.disk_space();
         bytes.map_err(|source| StoreError::Read { keyspace: "all", source })
     }
 
@@ -201,14 +208,14 @@ impl Store for FjallStore {
 
     fn retire(self) {
         if let Some(opened) = &self.opened {
-            opened.keyspaces.retire();
+            opened.engine.keyspaces.retire();
         }
     }
 }
 
 /// The database as it was between two batches.
 struct FjallReader {
-    snapshot: Snapshot,
+    snapshot: BatchSnapshot,
     keyspaces: Arc<OpenKeyspaces>,
     cache: Arc<RowCache>,
     /// The last batch that it sees.
@@ -220,7 +227,7 @@ impl Reader for FjallReader {
         if let Some(known) = self.recall(keyspace, key) {
             return Ok(known);
         }
-        let found = self.snapshot.get(self.keyspaces.get(keyspace), key);
+        let found = self.snapshot.load().get(self.keyspaces.get(keyspace), key);
         let row = found.map_err(StoreError::read(keyspace))?.map(Bytes::from_owner);
         if keyspace.options().cached {
             self.cache.found(keyspace, key, row.as_ref(), self.batch);
@@ -240,7 +247,7 @@ impl Reader for FjallReader {
         if range.is_empty() {
             return Box::new(std::iter::empty());
         }
-        let rows = self.snapshot.range(self.keyspaces.get(keyspace), (range.start, range.end));
+        let rows = self.snapshot.load().range(self.keyspaces.get(keyspace), (range.start, range.end));
         // The rows may outlive their reader, and the files must outlive the rows.
         let open = Arc::clone(&self.keyspaces);
         let row = move |guard| {
@@ -263,6 +270,7 @@ fn row(keyspace: Keyspace, guard: fjall::Guard) -> Result<Row, StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::engine::WORKER_THREADS;
 
     /// A single worker can wait for itself, and `taskset -c 0`, or a pod with less than two processors, must not make it one.
     #[test]

@@ -4,11 +4,11 @@
 //!
 //! fjall's worker threads take their work from a queue that they also put work into, and wait when it is full. All of them waiting is a
 //! deadlock (fjall pull request 323): nothing is flushed any more, and memory and disk fill up without a word. With three threads
-//! ([`super::fjall_store`]) that takes three keyspaces whose memtables are full at once while the queue of 1,000 is full; should it happen all
+//! ([`super::engine`]) that takes three keyspaces whose memtables are full at once while the queue of 1,000 is full; should it happen all
 //! the same, or flushing end for a reason that is not known yet, this says so while there is memory left.
 
 use std::{
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -16,7 +16,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::open_keyspaces::{JOURNAL_BYTES, Memtable, OpenKeyspaces};
+use super::{
+    engine::Engine,
+    open_keyspaces::{JOURNAL_BYTES, Memtable},
+};
 
 /// How often the engine is looked at: five figures, and the sizes of at most a few files.
 const LOOK: Duration = Duration::from_secs(1);
@@ -51,7 +54,7 @@ pub struct FlushWatch {
 
 #[derive(Default)]
 struct Shared {
-    store: Mutex<Option<(Weak<OpenKeyspaces>, PathBuf)>>,
+    store: Mutex<Weak<Engine>>,
     trouble: Mutex<Option<String>>,
     memtable_bytes: AtomicU64,
     journal_bytes: AtomicU64,
@@ -72,23 +75,33 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl FlushWatch {
     /// From now on this is the store in use. It is not kept open by the watch.
-    pub(super) fn follow(&self, keyspaces: &Arc<OpenKeyspaces>, directory: &Path) {
-        *lock(&self.shared.store) = Some((Arc::downgrade(keyspaces), directory.to_owned()));
+    pub(super) fn follow(&self, engine: &Arc<Engine>) {
+        *lock(&self.shared.store) = Arc::downgrade(engine);
     }
 
-    /// Starts the thread that looks.
+    /// The engine of the store in use; none while it is replaced or opened again.
+    pub(super) fn engine(&self) -> Option<Arc<Engine>> {
+        lock(&self.shared.store).upgrade()
+    }
+
+    /// Starts the thread that looks. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
     ///
     /// # Errors
     /// When the system gives no thread.
-    pub fn start(&self) -> std::io::Result<Looking> {
+    pub fn start(&self, is_disk_stalled: impl Fn() -> bool + Send + 'static) -> std::io::Result<Looking> {
         let over = Arc::new(AtomicBool::new(false));
         let (watch, ended) = (self.clone(), Arc::clone(&over));
         std::thread::Builder::new().name("flush-watch".to_owned()).spawn(move || {
             let mut judge = Judge::default();
+            // Advances by rounds, so the time for which the process or its disk stood still is left out.
+            let mut now = Instant::now();
             while !ended.load(Ordering::Relaxed) {
                 std::thread::sleep(LOOK);
-                if let Some(held) = watch.held() {
-                    watch.note(&mut judge, &held, Instant::now());
+                if !is_disk_stalled()
+                    && let Some(held) = watch.held()
+                {
+                    now += LOOK;
+                    watch.note(&mut judge, &held, now);
                 }
             }
         })?;
@@ -113,12 +126,10 @@ impl FlushWatch {
     }
 
     fn held(&self) -> Option<Held> {
-        let (keyspaces, directory) = lock(&self.shared.store).clone()?;
-        // Nothing while the store is replaced or opened again.
-        let memtables = keyspaces.upgrade()?.memtables();
+        let engine = self.engine()?;
         Some(Held {
-            memtables,
-            journal_bytes: journal_bytes(&directory),
+            memtables: engine.keyspaces.memtables(),
+            journal_bytes: journal_bytes(&engine.directory),
         })
     }
 

@@ -14,7 +14,14 @@ pub(super) struct Options {
     pub(super) cached: bool,
 }
 
-/// As most of them are. Larger memtables hold more memory, smaller ones stall more often; all together decide how much disk is kept free.
+impl Options {
+    /// Whether rows may be much larger than their keys.
+    pub(super) fn has_large_rows(self) -> bool {
+        self.cached || self.separate_from_bytes.is_some()
+    }
+}
+
+/// As most of them are. Larger memtables hold more memory, smaller ones stall more often. A small volume lowers the limits.
 const USUAL: Options = Options {
     memtable_bytes: 8 << 20,
     separate_from_bytes: None,
@@ -55,7 +62,7 @@ macro_rules! keyspaces {
         }
 
         /// What all memtables together may hold before they are flushed.
-        pub const MEMTABLE_BYTES: u64 = 0 $(+ $options.memtable_bytes)*;
+        pub(super) const MEMTABLE_BYTES: u64 = 0 $(+ $options.memtable_bytes)*;
     };
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use kvfleet_proof::{
     dice::{self, Dice},
     fleet::{Disks, Fleet, Shape},
@@ -69,7 +69,7 @@ async fn several(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
         fleet.member(leader).process()?.signal("CONT")?;
         readers.more(50).await?;
         writers.more(100).await?;
-        restart_after_disk_timeout(fleet, leader).await?;
+        fleet.all_run()?;
     }
     readers.stop().await?;
     writers.stop().await?;
@@ -81,19 +81,5 @@ async fn several(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
     );
     let what = format!("seed {seed}: {freezes} freezes, {replaced} with another leader's writes in between, {reads} reads");
     verdict::judge(fleet, &prefix, &recorder, &what).await;
-    Ok(())
-}
-
-/// Restarts a member that has exited because it was stopped for over 3 s during a flush, which it cannot tell from a hung disk.
-async fn restart_after_disk_timeout(fleet: &mut Fleet, number: usize) -> Result<()> {
-    let member = fleet.member(number);
-    if let Some(status) = member.process()?.ended()? {
-        let log = member.said();
-        let is_disk_timeout = log.lines().rev().take(5).any(|line| line.contains("the disk hangs"));
-        ensure!(is_disk_timeout, "member {number} exited with {status}");
-        member.take()?;
-        fleet.start_member(number)?;
-        fleet.ready(number).await?;
-    }
     Ok(())
 }

@@ -54,7 +54,11 @@ fn measure(way: Way, limit: Duration) {
     let seed = dice::seed();
     println!("{way:?}: KVFLEET_SEED={seed}");
     let disks = if way == Way::DiskFrozen { Disks::Volumes } else { Disks::Shared };
-    verdict::on_fleet(Shape::three(disks), async |fleet| {
+    let shape = Shape {
+        arguments: vec!["--disk-timeout=3s".to_owned()],
+        ..Shape::three(disks)
+    };
+    verdict::on_fleet(shape, async |fleet| {
         let dice = Dice::new(seed);
         let recorder = Recorder::default();
         let mut gaps = Vec::new();

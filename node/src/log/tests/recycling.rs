@@ -29,6 +29,28 @@ fn a_log_that_is_purged_as_it_grows_reuses_its_segments() {
 }
 
 #[test]
+fn a_log_with_larger_segments_opens_and_drops_its_spares() {
+    let disk = FakeDisk::new();
+    let large = Options {
+        segment_bytes: 64 * 1024,
+        first_segment_bytes: 64 * 1024,
+        ..small()
+    };
+    let wal = open_with(&disk, large);
+    let written = entries(1, 0..600, &[0x5A; 500]);
+    written.iter().take(400).for_each(|entry| append(&wal, vec![entry.clone()]));
+    wait(|done| wal.purge_through(id(1, 199), done)).unwrap();
+    wal.close().unwrap();
+    assert!(!files(&disk, ".spare").is_empty(), "{:?}", files(&disk, ""));
+
+    let wal = open(&disk);
+    written.iter().skip(400).for_each(|entry| append(&wal, vec![entry.clone()]));
+    wal.close().unwrap();
+    assert!(files(&disk, ".spare").iter().all(|name| disk.bytes(name).len() == 16 * 1024));
+    assert_eq!(read_all(&open(&disk)), written[200..]);
+}
+
+#[test]
 fn a_reused_segment_begins_with_what_it_held_before_behind_its_end() {
     let disk = FakeDisk::new();
     let options = Options {

@@ -2,8 +2,9 @@
 //! what the others tell of theirs, the clocks. Out: leadership in better hands, and what `write` takes meanwhile. Absent: the end of a
 //! process whose disk hangs (`lifecycle`).
 //!
-//! - A disk that keeps one call of the log or of the state machine waiting for [`SLOW`]: another member leads. Much work is no slow disk. Heartbeats do not need
-//!   the disk, so a leader whose disk hangs would otherwise go on leading.
+//! - A disk that keeps one call of the log or of the state machine waiting for [`SLOW`]: another member leads, unless too many disks are
+//!   stalled for an election. Heartbeats do not need the leader's disk, so a leader whose disk hangs would otherwise go on leading.
+//! - Little room: writes that add data are slowed down, so that they cannot overrun the reserve between two measurements.
 //! - No room above the reserve here, while a quorum has some: another member leads. No quorum with room: commands that add data are
 //!   refused, the others go on.
 //! - A clock that is off by more than [`SKEW_MS`] for [`SKEWED_FOR`]: a voter whose clock is not.
@@ -12,7 +13,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -23,7 +24,10 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use super::transfer::transfer;
+use super::{
+    disk_stall::{DiskStall, SLOW},
+    transfer::transfer,
+};
 use crate::{
     raft::{
         core::Core,
@@ -35,8 +39,12 @@ use crate::{
 
 /// How often the member looks at itself.
 const LOOK: Duration = Duration::from_millis(100);
-/// From here on a disk is too slow to lead, or to be sent requests.
-pub(crate) const SLOW: Duration = Duration::from_millis(1_500);
+/// Below this room, bytes, the writes that add data are limited per [`LOOK`] …
+const THROTTLE_BELOW: u64 = 1 << 30;
+/// … to this part of the room. Each byte is stored up to four times: in the log, the journal, the history and a table.
+const ROOM_SHARE: u64 = 8;
+/// Bytes per [`LOOK`] that are admitted however little room there is.
+const MIN_ADMITTED: u64 = 256 << 10;
 /// How far a leader's clock may be from the median of the voters' clocks, milliseconds …
 const SKEW_MS: u64 = 500;
 /// … and for how long it may be further.
@@ -70,33 +78,22 @@ enum Unfit {
     Fenced,
 }
 
-/// What keeps a member's disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stall {
-    /// Who waits: the log, or the state machine.
-    pub waiting: &'static str,
-    /// For how long.
-    pub since: Duration,
-}
-
-impl std::fmt::Display for Stall {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Stall { waiting, since } = self;
-        write!(formatter, "{waiting} has waited {} ms for the disk", since.as_millis())
-    }
-}
-
 /// Looks at this member, and holds back what may not be proposed here.
 pub(crate) struct LeaderHealth {
     core: Arc<Core>,
     progress: Arc<Progress>,
+    pub(crate) disk: DiskStall,
     intake: watch::Sender<Intake>,
+    /// Bytes of commands that add data since the last look; counted only while there is little room.
+    admitted: AtomicU64,
     fenced: AtomicBool,
 }
 
 impl LeaderHealth {
     pub(crate) fn new(core: Arc<Core>, progress: Arc<Progress>) -> Self {
         LeaderHealth {
+            disk: DiskStall::new(Arc::clone(&core), Arc::clone(&progress)),
+            admitted: AtomicU64::new(0),
             core,
             progress,
             intake: watch::Sender::new(Intake::All),
@@ -112,19 +109,11 @@ impl LeaderHealth {
         self.fenced.load(Ordering::Relaxed)
     }
 
-    /// The longest that something has waited for this member's disk, if anything does.
-    pub(crate) fn stall(&self) -> Option<Stall> {
-        let stall = |waiting| move |since| Stall { waiting, since };
-        let log = self.core.wal.metrics().call_under_way.map(stall("the log"));
-        let apply = self.progress.under_way().map(stall("the state machine"));
-        [log, apply].into_iter().flatten().max_by_key(|stall| stall.since)
-    }
-
-    /// What becomes of a command that is not proposed here now; none when it may be.
-    pub(crate) fn refuses(&self, command: &Command) -> Option<Attempt> {
+    /// The outcome of a command of `bytes` that is not proposed here now; none when it may be.
+    pub(crate) fn refuses(&self, command: &Command, bytes: usize) -> Option<Attempt> {
         let no_room = Attempt::Over(Err(ProposeError::NoRoom));
         match *self.intake.borrow() {
-            Intake::All => None,
+            Intake::All => self.is_throttled(command, bytes).then_some(Attempt::Untouched),
             // What this member found of itself as the leader: the next look forgets it, and the one that leads now decides.
             _ if !self.core.leadership.borrow().own => None,
             Intake::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_room),
@@ -133,7 +122,19 @@ impl LeaderHealth {
         }
     }
 
+    fn is_throttled(&self, command: &Command, bytes: usize) -> bool {
+        let room = self.core.transport.disk_space().own();
+        room < THROTTLE_BELOW
+            && grows(command, &self.core.views.peek())
+            && self.admitted.fetch_add(bytes as u64, Ordering::Relaxed) >= (room / ROOM_SHARE).max(MIN_ADMITTED)
+    }
+
     pub(crate) async fn watch(self: Arc<Self>) {
+        // Two loops, because a hand-over must not interrupt the sampling.
+        futures::future::join(self.disk.run(), self.watch_fitness()).await;
+    }
+
+    async fn watch_fitness(&self) {
         let mut looks = tokio::time::interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut skewed_since = None;
@@ -141,6 +142,7 @@ impl LeaderHealth {
         let mut told_until = Instant::now();
         loop {
             looks.tick().await;
+            self.admitted.store(0, Ordering::Relaxed);
             self.look_at_clock(&mut told_until);
             let waits = self.core.wal.metrics().waiting_for_space || self.progress.waits_for_space();
             self.core.transport.disk_space().set_blocked(waits);
@@ -186,7 +188,7 @@ impl LeaderHealth {
     }
 
     fn unfit(&self, skewed_since: Option<Instant>) -> Option<Unfit> {
-        if self.stall().is_some_and(|stall| stall.since >= SLOW) {
+        if self.disk.current().is_some_and(|stall| stall.since >= SLOW) {
             Some(Unfit::Slow)
         } else if self.is_fenced() {
             Some(Unfit::Fenced)
@@ -202,17 +204,31 @@ impl LeaderHealth {
     async fn yield_leadership(&self, unfit: Unfit) {
         let (space, clock) = (self.core.transport.disk_space(), self.core.transport.clock());
         let better = |member: u64| match unfit {
+            _ if space.is_stalled(member) => false,
             Unfit::Slow | Unfit::Fenced => true,
             Unfit::NoRoom => space.of(member).is_some_and(|room| room > 0),
             Unfit::Clock => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= SKEW_MS),
         };
         let own = self.core.settings.id;
-        if !self.core.voters().into_iter().any(|id| id != own && better(id)) {
+        let voters = self.core.voters();
+        if !voters.iter().any(|id| *id != own && better(*id)) {
+            return;
+        }
+        // A vote must be flushed. Without a majority of working disks a hand-over would only leave the group without a leader.
+        let can_vote = |id: &&u64| {
+            if **id == own {
+                unfit != Unfit::Slow
+            } else {
+                !space.is_stalled(**id)
+            }
+        };
+        if voters.iter().filter(can_vote).count() <= voters.len() / 2 {
             return;
         }
         let reason = match unfit {
             Unfit::Slow => self
-                .stall()
+                .disk
+                .current()
                 .map_or_else(|| "the disk is slow".to_owned(), |stall| stall.to_string()),
             Unfit::Fenced => "this member is fenced".to_owned(),
             Unfit::NoRoom => "the disk has no room above its reserve".to_owned(),

@@ -139,6 +139,7 @@ async fn a_leader_whose_disk_hangs_hands_leadership_over_and_is_not_ready() {
     let moved = hung.elapsed();
     fleet.put((leader + 1) % 3, "after", "v").await;
     println!("led by another after {moved:?}, writes resumed after {:?}", hung.elapsed());
+    fleet.until(leader, "not ready", |group| !group.is_ready()).await;
     let reason = fleet.group(leader).readiness().unwrap_err();
     assert!(reason.contains("the log has waited") && reason.contains("for the disk"), "{reason}");
     assert!(fleet.group(leader).stall().is_some());
@@ -151,6 +152,27 @@ async fn a_leader_whose_disk_hangs_hands_leadership_over_and_is_not_ready() {
         written.insert("under way".to_owned(), "v".to_owned());
     }
     fleet.assert_holds(&written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_whose_disks_all_hang_stay_ready_and_none_is_singled_out() {
+    let (fleet, leader, _) = Fleet::led().await;
+    fleet.put(leader, "before", "v").await;
+    for at in 0..3 {
+        fleet.until(at, "ready", Group::is_ready).await;
+    }
+    fleet.set_all(Mood::Hangs);
+    let under_way = fleet.group(leader).clone();
+    let under_way = tokio::spawn(async move { under_way.propose(put("under way", "v"), soon()).await });
+    let has_waited = |group: &Group| group.stall().is_some_and(|stall| stall.since > Duration::from_secs(2));
+    for at in 0..3 {
+        fleet.until(at, "stalled", has_waited).await;
+    }
+    let seen = [0, 1, 2].map(|at| (fleet.group(at).readiness(), fleet.group(at).isolated_stall(Duration::ZERO)));
+    fleet.set_all(Mood::Well);
+    assert!(seen.iter().all(|seen| *seen == (Ok(()), None)), "{seen:?}");
+    drop(under_way.await.unwrap());
+    fleet.propose_until(leader, put("after", "v"), Result::is_ok).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

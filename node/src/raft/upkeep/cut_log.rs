@@ -33,6 +33,7 @@ use self::plan::{Member, Plan};
 use crate::{
     log::Size,
     raft::{core::Core, engine::state_machine::Persisted, snapshot::transfers::Transfers},
+    storage::VolumeBudget,
 };
 
 const MIB: u64 = 1 << 20;
@@ -101,10 +102,26 @@ impl Pace {
         },
     };
 
+    /// This pace on a volume of `total` bytes. A small one has smaller segments, and fills sooner.
+    fn scaled_to(mut self, total: Option<u64>) -> Pace {
+        let budget = VolumeBudget::new(total);
+        if budget.is_small() {
+            self.look = self.look.min(SMALL_VOLUME_LOOK);
+            self.bytes = self.bytes.min(budget.segment_bytes());
+            self.limits.least.bytes = self.limits.least.bytes.min(budget.segment_bytes() / 4);
+            // Half of the reserve. With less, a member that lags slightly would need a snapshot just when it has no space for one.
+            self.limits.most_at_least = self.limits.most_at_least.min(total.unwrap_or(u64::MAX) / 16);
+        }
+        self
+    }
+
     fn is_due(&self, waiting: Size, since: Duration) -> bool {
         waiting.entries > 0 && (waiting.entries >= self.entries || waiting.bytes >= self.bytes || since >= self.longest)
     }
 }
+
+/// Interval of the checks on a volume that a second of writes could fill.
+const SMALL_VOLUME_LOOK: Duration = Duration::from_millis(100);
 
 /// A flush that takes longer is not waited for; it counts when it is done.
 const FLUSH_LIMIT: Duration = Duration::from_secs(30);
@@ -185,7 +202,7 @@ impl LogCutter {
             given_up: BTreeSet::new(),
         };
         loop {
-            let pace = self.retention.pace();
+            let pace = self.retention.pace().scaled_to(self.core.transport.disk_space().volume());
             tokio::time::sleep(pace.look).await;
             if self.flush_when_due(&pace, &mut since).await.is_err() || self.cut_when_due(&pace, &mut since).await.is_err() {
                 return;
@@ -359,6 +376,15 @@ mod tests {
         ] {
             let waiting = Size { entries, bytes };
             assert_eq!(Pace::NORMAL.is_due(waiting, Duration::from_secs(seconds)), due, "{waiting:?}");
+        }
+    }
+
+    #[test]
+    fn a_small_volume_keeps_less_log() {
+        for (volume, expected) in [(256 * MIB, [4, 1, 16]), (1 << 30, [16, 4, 64]), (8 << 30, [64, 16, 64])] {
+            let pace = Pace::NORMAL.scaled_to(Some(volume));
+            let sizes = [pace.bytes, pace.limits.least.bytes, pace.limits.most_at_least];
+            assert_eq!(sizes.map(|bytes| bytes / MIB), expected, "{volume} bytes");
         }
     }
 

@@ -117,7 +117,7 @@ impl Writes {
         if let Err(error) = admit(command.level(), self.core.views.peek().level()) {
             return Attempt::Over(Err(error));
         }
-        if let Some(refused) = self.health.refuses(command) {
+        if let Some(refused) = self.health.refuses(command, prepared.bytes().len()) {
             return refused;
         }
         if prepared.bytes().len() > COMMAND_BYTES {

@@ -1,6 +1,6 @@
 //! What is wrong with the volumes, for the condition Degraded. No message holds a figure that moves with traffic.
 
-use kvfleet_api::admin::DiskRoom;
+use kvfleet_api::admin::{DiskRoom, MIN_FILE_SYSTEM_BYTES};
 use kvfleet_crds::conditions::{ConditionType, Reason, find};
 
 use crate::cluster::observe::{Member, Observed, volumes::Volumes};
@@ -34,6 +34,15 @@ pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
              3 or more replicas, delete one claim at a time: its member is replaced, on a volume of storage.size"
         )
     });
+    let too_small = too_small(observed);
+    if !too_small.is_empty() {
+        let message = format!(
+            "the volumes of {} are too small for any data, because the log and the storage engine need all of them: {}",
+            too_small.join(", "),
+            failure.as_deref().unwrap_or("raise storage.size to at least 256Mi")
+        );
+        return Some((Reason::STORAGE_LOW, message));
+    }
     let low = nearly_full(observed, &volumes);
     if low.is_empty() {
         return failure.map(|message| (Reason::RESIZE_FAILED, message));
@@ -62,6 +71,20 @@ pub(super) fn disk(volumes: &Volumes, member: &Member) -> Option<DiskRoom> {
     })
 }
 
+/// Members whose file system is below the minimum. The size of the claim does not count: the file system may be larger.
+fn too_small(observed: &Observed) -> Vec<&str> {
+    let is_too_small = |member: &&Member| {
+        let disk = member.report.as_ref().and_then(|report| report.disk);
+        disk.is_some_and(|disk| disk.size < MIN_FILE_SYSTEM_BYTES && disk.room == 0)
+    };
+    observed
+        .members
+        .iter()
+        .filter(is_too_small)
+        .map(|member| member.pod.as_str())
+        .collect()
+}
+
 fn nearly_full<'a>(observed: &'a Observed, volumes: &Volumes) -> Vec<&'a str> {
     let told = find(&observed.status.conditions, ConditionType::DEGRADED).filter(|told| told.reason == Reason::STORAGE_LOW.as_str());
     let is_low = |member: &&Member| {
@@ -80,6 +103,22 @@ mod tests {
 
     use super::*;
     use crate::cluster::fixtures::{observed, report};
+
+    #[test]
+    fn a_volume_that_is_too_small_for_any_data_is_named_with_the_remedy() {
+        let mut observed = observed("{storage: {size: 64Mi}}");
+        let mut message_at = |size: u64, room: u64| {
+            let mut told = report(1, Role::Follower);
+            told.disk = Some(DiskRoom { size, room });
+            observed.members[1].report = Some(told);
+            trouble(&observed).map(|(_, message)| message.replace(&observed.members[1].pod, "POD"))
+        };
+        let message = message_at(55 << 20, 0).unwrap();
+        assert!(message.starts_with("the volumes of POD are too small for any data"), "{message}");
+        assert!(message.ends_with("raise storage.size to at least 256Mi"), "{message}");
+        assert!(message_at(230 << 20, 0).unwrap().contains("nearly full"));
+        assert_eq!(message_at(100 << 30, 50 << 30), None, "a directory of a large file system");
+    }
 
     #[test]
     fn a_volume_is_called_low_before_it_is_full_and_until_it_has_recovered() {

@@ -15,15 +15,13 @@ use crate::{
     descriptors,
     raft::engine::types::Entry,
     state::{Input, Machine, Response},
-    storage::{MEMTABLE_BYTES, Space, Store, StoreError},
+    storage::{Space, Store, StoreError, VolumeBudget},
 };
 
 /// How often space is looked for. The system does not tell when there is some.
 const LOOK: Duration = Duration::from_millis(250);
 /// How often it is tried to take the files over from the last reader.
 const TAKE_OVER: Duration = Duration::from_millis(20);
-/// The engine is opened again only with this much free, bytes: it writes whole memtables at once.
-const ENOUGH: u64 = MEMTABLE_BYTES / 2;
 /// An engine that met a full disk twice within this time is given longer pauses: what it wants to write is more than there is.
 const CALM: Duration = Duration::from_secs(60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -145,8 +143,12 @@ fn lacks_space<S: Store>(machine: &Machine<S>, error: &StoreError, patience: &Pa
     error.is_full() || (error.is_poisoned() && (patience.was_short || is_short(machine)))
 }
 
+fn memtable_bytes(space: Space) -> u64 {
+    VolumeBudget::new(Some(space.total)).memtable_bytes()
+}
+
 fn is_short<S: Store>(machine: &Machine<S>) -> bool {
-    let full = |space: Space| space.free < 2 * MEMTABLE_BYTES + space.total / 20;
+    let full = |space: Space| space.free < 2 * memtable_bytes(space) + space.total / 20;
     machine.space().is_some_and(full) || descriptors::short()
 }
 
@@ -158,7 +160,8 @@ fn reopen<S: Store>(machine: &mut Machine<S>, progress: &Progress, patience: &mu
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         }
         pause = LOOK;
-        if machine.space().is_some_and(|space| space.free < ENOUGH) {
+        // The engine writes whole memtables at once when it is opened.
+        if machine.space().is_some_and(|space| space.free < memtable_bytes(space) / 2) {
             continue;
         }
         match machine.reopen() {

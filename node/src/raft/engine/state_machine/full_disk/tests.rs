@@ -11,6 +11,9 @@ use crate::{
     storage::{FjallStore, Reader, Write},
 };
 
+/// Free bytes with which the store is opened again on the file system of these tests.
+const ENOUGH: u64 = 32 << 20;
+
 /// Fails so many writes, in its way.
 struct Failing {
     store: FjallStore,

@@ -1,0 +1,151 @@
+//! Measures how long this member's disk has kept a call waiting, and tells a broken disk from a pause of the storage that all members share.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::raft::{core::Core, engine::state_machine::progress::Progress};
+
+/// Stall from which a member should neither lead nor get requests, if another member's disk works.
+pub(crate) const SLOW: Duration = Duration::from_millis(1_500);
+/// Stall from which a member reports it to its peers: early enough for them to know before they reach [`SLOW`] themselves.
+const REPORT_AFTER: Duration = Duration::from_millis(400);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// Most time that one sample adds to a stall. During a longer gap the process did not run, so the gap says nothing about the disk.
+const MAX_SAMPLE: Duration = Duration::from_millis(300);
+
+/// A call that waits for the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// The caller: the log, or the state machine.
+    pub waiting: &'static str,
+    /// Duration of the wait, without the time for which the process was stopped.
+    pub since: Duration,
+}
+
+impl std::fmt::Display for Stall {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Stall { waiting, since } = self;
+        write!(formatter, "{waiting} has waited {} ms for the disk", since.as_millis())
+    }
+}
+
+/// Sums up the time of a stall from frequent samples.
+struct StallClock {
+    sampled: Instant,
+    counted: Duration,
+}
+
+impl StallClock {
+    /// Returns the part of `waited` during which the process ran.
+    fn sample(&mut self, waited: Duration, now: Instant) -> Duration {
+        let step = now.saturating_duration_since(std::mem::replace(&mut self.sampled, now));
+        self.counted = waited.min(self.counted + step.min(MAX_SAMPLE));
+        self.counted
+    }
+}
+
+struct State {
+    clock: StallClock,
+    /// The sender and time of the last append. openraft's own view of the leader stops while it waits for a vote to be flushed.
+    last_append: Option<(u64, Instant)>,
+    /// Last time at which this member or a peer reported a stall.
+    last_reported: Option<Instant>,
+}
+
+/// The stall of this member's disk, in relation to those of its peers.
+pub(crate) struct DiskStall {
+    core: Arc<Core>,
+    progress: Arc<Progress>,
+    state: Mutex<State>,
+}
+
+impl DiskStall {
+    pub(crate) fn new(core: Arc<Core>, progress: Arc<Progress>) -> Self {
+        let state = State {
+            clock: StallClock {
+                sampled: Instant::now(),
+                counted: Duration::ZERO,
+            },
+            last_append: None,
+            last_reported: None,
+        };
+        DiskStall {
+            core,
+            progress,
+            state: Mutex::new(state),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The call that has waited longest, if any waits.
+    pub(crate) fn current(&self) -> Option<Stall> {
+        let log = self.core.wal.metrics().call_under_way.map(|waited| (waited, "the log"));
+        let apply = self.progress.under_way().map(|waited| (waited, "the state machine"));
+        let longest = log.max(apply);
+        let waited = longest.map_or(Duration::ZERO, |(waited, _)| waited);
+        let since = self.lock().clock.sample(waited, Instant::now());
+        longest.map(|(_, waiting)| Stall { waiting, since })
+    }
+
+    /// Samples the stall and reports it to the peers, until the task is aborted.
+    pub(crate) async fn run(&self) {
+        let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
+        samples.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            samples.tick().await;
+            let is_stalled = self.current().is_some_and(|stall| stall.since >= REPORT_AFTER);
+            let space = self.core.transport.disk_space();
+            space.set_stalled(is_stalled);
+            if is_stalled || space.is_any_peer_stalled() {
+                self.lock().last_reported = Some(Instant::now());
+            }
+        }
+    }
+
+    /// Records an append or heartbeat from `leader`.
+    pub(crate) fn record_append(&self, leader: u64) {
+        self.lock().last_append = Some((leader, Instant::now()));
+    }
+
+    /// The stall, if it has lasted `limit` while another member leads and reports no stall of its own.
+    pub(crate) fn isolated(&self, limit: Duration) -> Option<Stall> {
+        let stall = self.current().filter(|stall| stall.since >= limit)?;
+        let (leader, at) = self.lock().last_append?;
+        let space = self.core.transport.disk_space();
+        // Later appends may be queued behind the stalled one, so any frame counts as a sign of life.
+        let has_led_during_stall = at.elapsed() <= stall.since + self.core.settings.election_timeout;
+        (has_led_during_stall && space.of(leader).is_some() && !space.is_stalled(leader)).then_some(stall)
+    }
+
+    /// Whether a stall, here or on a peer, is recent enough to explain why no leader is heard.
+    pub(crate) fn explains_missing_leader(&self) -> bool {
+        let grace = 4 * self.core.settings.election_timeout;
+        self.lock().last_reported.is_some_and(|at| at.elapsed() < grace)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_for_which_the_process_was_stopped_is_not_part_of_a_stall() {
+        let started = Instant::now();
+        let mut clock = StallClock {
+            sampled: started,
+            counted: Duration::ZERO,
+        };
+        let mut sample = |waited_ms, at_ms| clock.sample(Duration::from_millis(waited_ms), started + Duration::from_millis(at_ms));
+        assert_eq!(sample(100, 100).as_millis(), 100);
+        assert_eq!(sample(60_100, 60_100).as_millis(), 400, "stopped for a minute");
+        assert_eq!(sample(60_200, 60_200).as_millis(), 500);
+        assert_eq!(sample(5, 60_300).as_millis(), 5, "the next call");
+    }
+}

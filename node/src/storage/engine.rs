@@ -1,0 +1,162 @@
+//! An open fjall database, shared by the store that writes to it and the threads that maintain it.
+
+use std::{
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use arc_swap::ArcSwap;
+use fjall::{AbstractTree as _, Database, OwnedWriteBatch, PersistMode, Snapshot};
+
+use super::{
+    error::StoreError,
+    keyspace::{Keyspace, PerKeyspace},
+    open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
+    tree_usage::TreeUsage,
+};
+use crate::descriptors::Shares;
+
+/// Beyond it a read goes to the files' pages. It is no bound on resident memory when values are large.
+const BLOCK_CACHE_BYTES: u64 = 16 << 20;
+/// However few processors there are: a single worker waits for room in the queue that it alone empties, for good. Of several the first only
+/// flushes, and spins while all others compact; so one flushes and two compact. What is left of the danger: [`super::flush_watch`].
+pub(super) const WORKER_THREADS: usize = 3;
+const _: () = assert!(WORKER_THREADS >= 2, "a single worker can wait for itself");
+/// Size at which fjall starts a new journal file. It is not configurable, and a file is deleted only as a whole.
+const JOURNAL_FILE_BYTES: u64 = 64_000_000;
+/// A key that no keyspace uses. Deleting it advances the sequence number and changes no row.
+const UNUSED_KEY: &[u8] = &[0xff];
+
+/// The snapshot after one batch. It may be replaced by a later snapshot of the same rows.
+pub(super) type BatchSnapshot = Arc<ArcSwap<Snapshot>>;
+
+/// The database with its keyspaces.
+pub(super) struct Engine {
+    /// Locked while a batch is committed.
+    latest: Mutex<BatchSnapshot>,
+    pub(super) database: Database,
+    pub(super) keyspaces: Arc<OpenKeyspaces>,
+    pub(super) directory: PathBuf,
+    /// Bytes of keys and values written since the database was opened.
+    pub(super) written_bytes: AtomicU64,
+    /// Bytes of deleted rows whose space has not been reclaimed.
+    pub(super) deleted_bytes: PerKeyspace<AtomicU64>,
+}
+
+impl Engine {
+    pub(super) fn open(directory: &Path) -> Result<Self, StoreError> {
+        let database = Database::builder(directory)
+            .cache_size(BLOCK_CACHE_BYTES)
+            .max_journaling_size(JOURNAL_BYTES)
+            .worker_threads(WORKER_THREADS)
+            .max_cached_files(Some(Shares::now().store))
+            .open()
+            .map_err(StoreError::open(directory))?;
+        let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);
+        Ok(Engine {
+            latest: Mutex::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
+            database,
+            keyspaces,
+            directory: directory.to_owned(),
+            written_bytes: AtomicU64::new(0),
+            deleted_bytes: PerKeyspace::new(|_| AtomicU64::new(0)),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BatchSnapshot> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The snapshot after the last batch.
+    pub(super) fn latest(&self) -> BatchSnapshot {
+        Arc::clone(&self.lock())
+    }
+
+    /// Commits `batch` and returns the snapshot after it.
+    pub(super) fn commit(&self, batch: OwnedWriteBatch) -> fjall::Result<BatchSnapshot> {
+        let mut latest = self.lock();
+        batch.commit()?;
+        *latest = Arc::new(ArcSwap::from_pointee(self.database.snapshot()));
+        Ok(Arc::clone(&latest))
+    }
+
+    /// Puts a tombstone that hides nothing into the memtables of `keyspaces`, and moves the readers of the last batch past it.
+    pub(super) fn touch(&self, keyspaces: &[Keyspace]) -> fjall::Result<()> {
+        let mut batch = self.database.batch();
+        for keyspace in keyspaces {
+            batch.remove(self.keyspaces.get(*keyspace), UNUSED_KEY);
+        }
+        let latest = self.lock();
+        batch.commit()?;
+        latest.store(Arc::new(self.database.snapshot()));
+        Ok(())
+    }
+
+    /// Writes the current value of `key` again, if it has one, and counts the old copy as deleted.
+    pub(super) fn rewrite(&self, keyspace: Keyspace, key: &[u8]) -> fjall::Result<()> {
+        let tree = self.keyspaces.get(keyspace);
+        // Brings the value into the page cache, so that batches do not wait for this read.
+        tree.get(key)?;
+        // No batch may change the row between the read and the write.
+        let _between_batches = self.lock();
+        let Some(value) = tree.get(key)? else { return Ok(()) };
+        self.deleted_bytes.get(keyspace).fetch_add(value.len() as u64, Ordering::Relaxed);
+        let mut batch = self.database.batch();
+        batch.insert(tree, key, value);
+        batch.commit()
+    }
+
+    /// Deletes the files that compactions have replaced, unless a reader of an earlier batch needs them. fjall does so only when it
+    /// rotates a memtable, and only if every open snapshot is newer than the compaction. Neither happens without writes.
+    pub(super) fn delete_obsolete_files(&self) -> fjall::Result<()> {
+        self.touch(&[Keyspace::Meta])?;
+        self.flush(Keyspace::Meta)
+    }
+
+    /// Whether replaced files may be left. `meta` does not count: [`Engine::delete_obsolete_files`] itself changes its few bytes.
+    pub(super) fn has_obsolete_files(&self) -> bool {
+        let mut others = Keyspace::ALL.into_iter().filter(|keyspace| *keyspace != Keyspace::Meta);
+        others.any(|keyspace| self.keyspaces.get(keyspace).tree.version_free_list_len() > 0)
+    }
+
+    /// Queues the memtable of `keyspace` for a flush, unless it is empty.
+    pub(super) fn flush(&self, keyspace: Keyspace) -> fjall::Result<()> {
+        // Fails once the database is poisoned. Its workers may be gone then, and the call below would block on their queue.
+        self.database.persist(PersistMode::Buffer)?;
+        self.keyspaces.get(keyspace).rotate_memtable().map(drop)
+    }
+
+    /// Whether a memtable of `keyspace` is queued or being flushed.
+    pub(super) fn is_flushing(&self, keyspace: Keyspace) -> bool {
+        self.keyspaces.get(keyspace).sealed_memtable_count() > 0
+    }
+
+    /// Disk space that the engine needs for the data that it has, bytes: to fill its journal file, to flush its memtables, and to
+    /// rewrite the tables of its largest keyspace.
+    pub(super) fn headroom_bytes(&self) -> u64 {
+        let journals = allocated_bytes(&self.directory);
+        let trees = Keyspace::ALL.map(|keyspace| self.keyspaces.get(keyspace));
+        let largest = trees
+            .map(|tree| (TreeUsage::of(tree).table_bytes, tree))
+            .into_iter()
+            .max_by_key(|(bytes, _)| *bytes);
+        // A running compaction, and tables that it has replaced, have taken their part of the headroom already.
+        let rewrite = largest.map_or(0, |(bytes, tree)| {
+            (2 * bytes).saturating_sub(allocated_bytes(&tree.path().join("tables")))
+        });
+        JOURNAL_FILE_BYTES.saturating_sub(journals) + self.database.write_buffer_size() + rewrite
+    }
+}
+
+/// Allocated bytes of the files directly in `directory`. Journals are sparse, so their length says nothing.
+fn allocated_bytes(directory: &Path) -> u64 {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let files = entries
+        .filter_map(|entry| entry.metadata().ok())
+        .filter(|metadata| metadata.is_file());
+    files.map(|metadata| metadata.blocks() * 512).sum()
+}

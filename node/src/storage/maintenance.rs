@@ -1,0 +1,124 @@
+//! Background threads that keep the storage engine's files small: [`flusher`] bounds memtables, journals and obsolete files, and
+//! [`reclaimer`] frees the space of deleted rows. They are separate because a compaction takes seconds. Neither changes a row.
+
+mod flusher;
+mod reclaimer;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use self::{flusher::Flusher, reclaimer::Reclaimer};
+use super::{budget::VolumeBudget, engine::Engine, flush_watch::FlushWatch, free_space::space, reclaim::Limits};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The flusher's interval on a small volume, which a second of writes can fill.
+const SMALL_VOLUME_INTERVAL: Duration = Duration::from_millis(100);
+/// Pause after an error. The apply thread reports a failure of the engine; these threads only log it.
+const ERROR_BACKOFF: Duration = Duration::from_secs(10);
+/// Table bytes that may be rewritten for each freed byte. A leveled compaction writes about ten per level.
+const AMPLIFICATION: u64 = 8;
+/// The same on a volume that is nearly full.
+const AMPLIFICATION_WHEN_FULL: u64 = 64;
+
+/// Maintenance of the store in use. Clones share their state.
+#[derive(Clone)]
+pub struct Maintenance {
+    stores: FlushWatch,
+    room_bytes: Arc<AtomicU64>,
+}
+
+/// Stops the maintenance threads when dropped. A running compaction is finished first.
+pub struct MaintenanceGuard(Arc<AtomicBool>);
+
+impl Drop for MaintenanceGuard {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Maintenance {
+    /// Maintains the store that `stores` follows.
+    pub fn new(stores: FlushWatch) -> Self {
+        Maintenance {
+            stores,
+            room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+        }
+    }
+
+    /// Sets the free bytes above the reserve.
+    pub fn set_room(&self, bytes: u64) {
+        self.room_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Disk space that the engine still needs for the data that it has, bytes. May block while the disk hangs.
+    pub fn headroom_bytes(&self) -> u64 {
+        self.stores.engine().map_or(0, |engine| engine.headroom_bytes())
+    }
+
+    /// Starts the threads.
+    ///
+    /// # Errors
+    /// When a thread cannot be spawned.
+    pub fn start(&self) -> std::io::Result<MaintenanceGuard> {
+        let guard = MaintenanceGuard(Arc::default());
+        let mut flusher = Flusher::new(Instant::now());
+        self.spawn("store-flusher", &guard, move |engine| {
+            let budget = VolumeBudget::new(space(&engine.directory).ok().map(|space| space.total));
+            flusher.run(engine, budget, Instant::now())?;
+            Ok(if budget.is_small() { SMALL_VOLUME_INTERVAL } else { INTERVAL })
+        })?;
+        let (this, stopped) = (self.clone(), Arc::clone(&guard.0));
+        let mut reclaimer = Reclaimer::new(Instant::now());
+        self.spawn("store-reclaimer", &guard, move |engine| {
+            let limits = || this.limits(engine).filter(|_| !stopped.load(Ordering::Relaxed));
+            reclaimer.run(engine, &limits, Instant::now()).map(|()| INTERVAL)
+        })?;
+        Ok(guard)
+    }
+
+    /// Calls `run` repeatedly, after the pause that it returns. The thread keeps no database open between two calls.
+    fn spawn(
+        &self,
+        name: &'static str,
+        guard: &MaintenanceGuard,
+        mut run: impl FnMut(&Engine) -> fjall::Result<Duration> + Send + 'static,
+    ) -> std::io::Result<()> {
+        let (stores, stopped) = (self.stores.clone(), Arc::clone(&guard.0));
+        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+            while !stopped.load(Ordering::Relaxed) {
+                let pause = stores.engine().map_or(Ok(INTERVAL), |engine| run(&engine));
+                std::thread::sleep(pause.unwrap_or_else(|error| {
+                    tracing::warn!(%error, thread = name, "maintenance of the storage engine failed and will be retried");
+                    ERROR_BACKOFF
+                }));
+            }
+        });
+        thread.map(drop)
+    }
+
+    /// The limits for compacting `engine`; none once another store has replaced it.
+    fn limits(&self, engine: &Engine) -> Option<Limits> {
+        self.stores.engine().filter(|current| std::ptr::eq(&**current, engine))?;
+        let space = space(&engine.directory).ok()?;
+        let room = self.room_bytes.load(Ordering::Relaxed).min(space.free);
+        // Only a volume that is nearly full lends its reserve: using it makes the member refuse writes.
+        Some(if room < space.total / 20 {
+            Limits {
+                spare_bytes: space.free,
+                amplification: AMPLIFICATION_WHEN_FULL,
+            }
+        } else {
+            Limits {
+                spare_bytes: room,
+                amplification: AMPLIFICATION,
+            }
+        })
+    }
+}

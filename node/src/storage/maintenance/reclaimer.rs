@@ -1,0 +1,131 @@
+//! Decides when a keyspace is compacted to free disk space.
+
+use std::{
+    sync::atomic::Ordering,
+    time::{Duration, Instant},
+};
+
+use crate::storage::{
+    engine::Engine,
+    keyspace::{Keyspace, PerKeyspace},
+    reclaim::{Limits, Reclaim},
+    tree_usage::TreeUsage,
+};
+
+/// A large deletion takes many batches. It counts as finished after this long without one.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
+/// Blobs of overwritten values are left to the engine's own compactions, until those have stopped for this long.
+const BLOB_QUIET_PERIOD: Duration = Duration::from_secs(10);
+/// Longest wait for deletions to finish.
+const MAX_DELAY: Duration = Duration::from_secs(20);
+/// After a pass the keyspace rests this many times as long. A pass sleeps half of its time, so it compacts a tenth of the time at most.
+const REST_FACTOR: u32 = 4;
+/// Bounds of the least rest. It doubles after each pass that a reader or a lack of space has prevented.
+const MIN_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+/// Timers of one keyspace.
+struct Schedule {
+    deleted_bytes: u64,
+    /// Time of the last deletion.
+    changed: Instant,
+    /// Time at which enough was deleted.
+    due_since: Option<Instant>,
+    not_before: Instant,
+    backoff: Duration,
+    /// Bytes of blobs that the engine knows to be unused, and the time of their last change.
+    stale_bytes: u64,
+    stale_changed: Instant,
+    /// Whether a pass has followed that change.
+    is_collected: bool,
+}
+
+pub(super) struct Reclaimer {
+    schedules: PerKeyspace<Schedule>,
+    /// Whether the deletions of earlier processes have been counted.
+    has_estimated: bool,
+}
+
+impl Reclaimer {
+    pub(super) fn new(now: Instant) -> Self {
+        Reclaimer {
+            schedules: PerKeyspace::new(|_| Schedule {
+                deleted_bytes: 0,
+                changed: now,
+                due_since: None,
+                not_before: now,
+                backoff: MIN_BACKOFF,
+                stale_bytes: 0,
+                stale_changed: now,
+                is_collected: true,
+            }),
+            has_estimated: false,
+        }
+    }
+
+    /// Runs the passes that are due, one keyspace at a time. Blocks.
+    pub(super) fn run(&mut self, engine: &Engine, limits: &dyn Fn() -> Option<Limits>, now: Instant) -> fjall::Result<()> {
+        for keyspace in Keyspace::ALL {
+            let reclaim = Reclaim { engine, keyspace, limits };
+            if !self.has_estimated {
+                estimate_deleted_bytes(&reclaim)?;
+            }
+            self.schedules.get_mut(keyspace).run(&reclaim, now)?;
+        }
+        self.has_estimated = true;
+        Ok(())
+    }
+}
+
+/// Estimates from the tombstones how much was deleted before the store was opened.
+fn estimate_deleted_bytes(reclaim: &Reclaim<'_>) -> fjall::Result<()> {
+    let tree = reclaim.engine.keyspaces.get(reclaim.keyspace);
+    if tree.disk_space() > 0 {
+        // Tombstones can be counted only in tables.
+        reclaim.flush()?;
+        let deleted = TreeUsage::of(tree).deleted_part_of(tree.disk_space());
+        reclaim
+            .engine
+            .deleted_bytes
+            .get(reclaim.keyspace)
+            .fetch_max(deleted, Ordering::Relaxed);
+    }
+    Ok(())
+}
+
+impl Schedule {
+    fn run(&mut self, reclaim: &Reclaim<'_>, now: Instant) -> fjall::Result<()> {
+        let tree = reclaim.engine.keyspaces.get(reclaim.keyspace);
+        let deleted = reclaim.engine.deleted_bytes.get(reclaim.keyspace).load(Ordering::Relaxed);
+        let stale = tree.fragmented_blob_bytes();
+        if deleted > std::mem::replace(&mut self.deleted_bytes, deleted) {
+            self.changed = now;
+        }
+        // While this number moves, the engine's own compactions are at work on the blob files.
+        if std::mem::replace(&mut self.stale_bytes, stale) != stale {
+            (self.stale_changed, self.is_collected) = (now, false);
+        }
+        if now < self.not_before || (deleted == 0 && self.is_collected) {
+            return Ok(());
+        }
+        let Some(limits) = (reclaim.limits)() else { return Ok(()) };
+        self.due_since = limits.is_worth(deleted, tree).then(|| self.due_since.unwrap_or(now));
+        let has_waited = |since: Instant, period| now.saturating_duration_since(since) >= period;
+        let started = Instant::now();
+        let outcome = match self.due_since {
+            Some(since) if has_waited(self.changed, QUIET_PERIOD) || has_waited(since, MAX_DELAY) => reclaim.deleted_rows(),
+            None if !self.is_collected && has_waited(self.stale_changed, BLOB_QUIET_PERIOD) && limits.is_worth(stale, tree) => {
+                reclaim.stale_blobs()
+            }
+            _ => return Ok(()),
+        };
+        let took = started.elapsed();
+        self.backoff = match outcome {
+            Ok(true) => MIN_BACKOFF,
+            Ok(false) | Err(_) => (self.backoff * 2).min(MAX_BACKOFF),
+        };
+        self.not_before = now + took + (took * REST_FACTOR).max(self.backoff);
+        (self.due_since, self.stale_bytes, self.is_collected) = (None, tree.fragmented_blob_bytes(), true);
+        outcome.map(drop)
+    }
+}

@@ -1,0 +1,237 @@
+//! Maintenance of a real database, driven by a simulated clock.
+
+use std::{ops::Range, path::Path};
+
+use bytes::Bytes;
+use fjall::AbstractTree as _;
+
+use super::*;
+use crate::storage::{Direction, FjallStore, KeyRange, Keyspace, Reader, Store as _, Write, reclaim::Reclaim};
+
+const MIB: u64 = 1 << 20;
+const AMPLE: Limits = Limits {
+    spare_bytes: u64::MAX / 2,
+    amplification: AMPLIFICATION,
+};
+
+fn key(number: u32) -> Vec<u8> {
+    number.to_be_bytes().to_vec()
+}
+
+fn engine(store: &FjallStore) -> Arc<Engine> {
+    store.flushes().engine().unwrap()
+}
+
+fn write(store: &mut FjallStore, keyspace: Keyspace, numbers: impl Iterator<Item = u32>, bytes: Option<usize>) {
+    let value = bytes.map(|bytes| Bytes::from(vec![7; bytes]));
+    let row = |number| Write {
+        keyspace,
+        key: key(number),
+        value: value.clone(),
+    };
+    store.write(numbers.map(row).collect()).unwrap();
+}
+
+fn flush(store: &FjallStore, keyspace: Keyspace) {
+    engine(store).keyspaces.get(keyspace).rotate_memtable_and_wait().unwrap();
+}
+
+/// Writes `files` files of 100 rows each.
+fn fill(store: &mut FjallStore, keyspace: Keyspace, files: Range<u32>, bytes: usize) {
+    for file in files {
+        write(store, keyspace, file * 100..(file + 1) * 100, Some(bytes));
+        flush(store, keyspace);
+    }
+}
+
+fn file_bytes(directory: &Path) -> u64 {
+    let size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => file_bytes(&entry.path()),
+        metadata => metadata.map_or(0, |metadata| metadata.len()),
+    };
+    std::fs::read_dir(directory).unwrap().flatten().map(size).sum()
+}
+
+fn used(store: &FjallStore, keyspace: Keyspace) -> u64 {
+    file_bytes(engine(store).keyspaces.get(keyspace).path())
+}
+
+fn keys(reader: &dyn Reader, keyspace: Keyspace) -> Vec<Vec<u8>> {
+    let rows = reader.range(keyspace, KeyRange::ALL, Direction::Ascending);
+    rows.map(|row| row.unwrap().0.to_vec()).collect()
+}
+
+/// Runs the reclaimer for a simulated minute.
+fn reclaim(store: &FjallStore, limits: Limits) {
+    let now = Instant::now();
+    let mut reclaimer = Reclaimer::new(now);
+    for second in 0..60 {
+        reclaimer.run(&engine(store), &|| Some(limits), now + INTERVAL * second).unwrap();
+    }
+}
+
+#[test]
+fn deleted_rows_free_their_space_while_the_latest_reader_stays_open() {
+    for keyspace in [Keyspace::Records, Keyspace::Values] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = FjallStore::open(directory.path()).unwrap();
+        fill(&mut store, keyspace, 0..24, 20_000);
+        // Every file keeps some rows.
+        write(&mut store, keyspace, (0..2_400).filter(|number| number % 10 != 0), None);
+        let (reader, before) = (store.reader(), used(&store, keyspace));
+        reclaim(&store, AMPLE);
+        let after = used(&store, keyspace);
+        assert!(after < before / 4, "{keyspace:?}: {after} of {before} bytes");
+        let kept: Vec<_> = (0..2_400).step_by(10).map(key).collect();
+        assert_eq!(keys(&*reader, keyspace), kept);
+        drop(reader);
+        store.reopen().unwrap();
+        assert_eq!(keys(&*store.reader(), keyspace), kept);
+    }
+}
+
+#[test]
+fn a_single_partly_used_blob_file_is_rewritten() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Values, 0..1, 50_000);
+    write(&mut store, Keyspace::Values, 10..100, None);
+    reclaim(&store, AMPLE);
+    assert!(used(&store, Keyspace::Values) < MIB);
+    store.reopen().unwrap();
+    let rows = store.reader().range(Keyspace::Values, KeyRange::ALL, Direction::Ascending);
+    let expected = (0..10).map(|number| (Bytes::from(key(number)), Bytes::from(vec![7; 50_000])));
+    assert!(rows.map(Result::unwrap).eq(expected));
+}
+
+#[test]
+fn rewriting_a_row_never_undoes_a_concurrent_batch() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    let (engine, is_over) = (engine(&store), AtomicBool::new(false));
+    let undone = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_over.load(Ordering::Relaxed) {
+                engine.rewrite(Keyspace::Elements, &key(0)).unwrap();
+            }
+        });
+        let undone = (1..2_000).find(|length| {
+            write(&mut store, Keyspace::Elements, 0..1, Some(*length));
+            std::thread::yield_now();
+            engine.keyspaces.get(Keyspace::Elements).size_of(key(0)).unwrap() != u32::try_from(*length).ok()
+        });
+        is_over.store(true, Ordering::Relaxed);
+        undone
+    });
+    assert_eq!(undone, None);
+}
+
+#[test]
+fn a_reader_of_an_earlier_batch_keeps_its_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Values, 0..2, 20_000);
+    let reader = store.reader();
+    write(&mut store, Keyspace::Values, 0..200, None);
+    reclaim(&store, AMPLE);
+    assert_eq!(keys(&*reader, Keyspace::Values).len(), 200);
+
+    drop(reader);
+    reclaim(&store, AMPLE);
+    assert!(used(&store, Keyspace::Values) < MIB);
+}
+
+#[test]
+fn files_that_the_engine_has_replaced_are_deleted_without_further_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Records, 0..1, 20_000);
+    let (engine, before, now) = (engine(&store), used(&store, Keyspace::Records), Instant::now());
+    engine.keyspaces.get(Keyspace::Records).major_compact().unwrap();
+    assert!(used(&store, Keyspace::Records) > before + MIB);
+    Flusher::new(now)
+        .run(&engine, VolumeBudget::new(None), now + 60 * INTERVAL)
+        .unwrap();
+    assert!(used(&store, Keyspace::Records) < before + MIB);
+}
+
+#[test]
+fn deletions_before_a_restart_are_reclaimed() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Values, 0..2, 20_000);
+    write(&mut store, Keyspace::Values, 0..200, None);
+    store.reopen().unwrap();
+    reclaim(&store, AMPLE);
+    assert!(used(&store, Keyspace::Values) < MIB);
+    // The journal still has the rows, and replays them.
+    store.reopen().unwrap();
+    assert_eq!(keys(&*store.reader(), Keyspace::Values).len(), 0);
+}
+
+#[test]
+fn a_small_deletion_rewrites_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Records, 0..2, 100_000);
+    write(&mut store, Keyspace::Records, 0..20, None);
+    reclaim(&store, AMPLE);
+    assert_eq!(engine(&store).keyspaces.get(Keyspace::Records).tree.tombstone_count(), 20);
+}
+
+#[test]
+fn a_keyspace_that_is_larger_than_the_free_space_is_compacted_in_steps() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    fill(&mut store, Keyspace::Records, 0..24, 20_000);
+    write(&mut store, Keyspace::Records, 0..600, None);
+    let before = used(&store, Keyspace::Records);
+    let limits = Limits {
+        spare_bytes: 20 * MIB,
+        ..AMPLE
+    };
+    reclaim(&store, limits);
+    let after = used(&store, Keyspace::Records);
+    assert!(after < before / 5 * 4, "{after} of {before} bytes");
+    assert_eq!(keys(&*store.reader(), Keyspace::Records), (600..2_400).map(key).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    let engine = engine(&store);
+    // The memtables of two keyspaces keep the first journal file.
+    write(&mut store, Keyspace::Usage, 0..1, Some(1));
+    write(&mut store, Keyspace::Records, 0..1, None);
+    fill(&mut store, Keyspace::Values, 0..9, 80_000);
+    let reclaim = Reclaim {
+        engine: &engine,
+        keyspace: Keyspace::Records,
+        limits: &|| Some(AMPLE),
+    };
+    assert!(reclaim.deleted_rows().unwrap());
+    assert_eq!(engine.database.journal_count(), 2);
+
+    let mut now = Instant::now();
+    let (mut flusher, deadline) = (Flusher::new(now), now + 60 * INTERVAL);
+    while engine.database.journal_count() > 1 {
+        assert!(Instant::now() < deadline, "the journal file is never deleted");
+        now += INTERVAL;
+        flusher.run(&engine, VolumeBudget::new(None), now).unwrap();
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn memtables_are_flushed_early_on_a_small_volume_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    write(&mut store, Keyspace::Values, 0..100, Some(30_000));
+    let (engine, now) = (engine(&store), Instant::now());
+    for (volume, is_flushed) in [(10_000 * MIB, false), (256 * MIB, true)] {
+        Flusher::new(now).run(&engine, VolumeBudget::new(Some(volume)), now).unwrap();
+        let memtable = engine.keyspaces.get(Keyspace::Values).tree.active_memtable();
+        assert_eq!(memtable.is_empty(), is_flushed, "{volume} bytes");
+    }
+}

@@ -1,0 +1,122 @@
+//! Pauses of the storage system or of a process. Neither is a broken disk, so no member exits.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_client::data::PutOptions;
+use kvfleet_local_cluster::wait;
+use kvfleet_proof::{
+    dice::{self, Dice},
+    fleet::{Consistency, Disks, Fleet, Shape},
+    history::{Load, Mix, Plan, Recorder},
+    verdict,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Shorter than every pause in these tests.
+const DISK_TIMEOUT: Duration = Duration::from_secs(4);
+
+fn shape() -> Shape {
+    Shape {
+        arguments: vec![format!("--disk-timeout={}s", DISK_TIMEOUT.as_secs())],
+        ..Shape::three(Disks::Volumes)
+    }
+}
+
+fn writers(fleet: &Fleet, recorder: &Recorder) -> Result<Load> {
+    let plan = Plan {
+        mix: Mix::WRITES,
+        ..Plan::mixed("paused")
+    };
+    Load::start(fleet, &plan, &Dice::new(dice::seed()), recorder)
+}
+
+async fn put(fleet: &Fleet, number: usize, key: &str) -> Result<()> {
+    let client = fleet.client(number, Duration::from_secs(10))?;
+    wait::until(TIMEOUT, async || {
+        client.put(key, "v", &PutOptions::default()).await?;
+        Ok(())
+    })
+    .await
+}
+
+/// Freezes all volumes, and checks during the whole pause that every member is ready and serves local reads.
+async fn pause_all(fleet: &mut Fleet) -> Result<()> {
+    let pause = Duration::from_secs(dice::count("KVFLEET_PAUSE_SECONDS", 6) as u64);
+    let leader = fleet.leader().await?;
+    let client = fleet.client(leader, TIMEOUT)?;
+    std::thread::scope(|scope| {
+        let freezes: Vec<_> = fleet.members.iter().map(|member| scope.spawn(|| member.disk()?.freeze())).collect();
+        freezes.into_iter().try_for_each(|freeze| freeze.join().unwrap())
+    })?;
+    let write = tokio::spawn(async move { client.put("during", "v", &PutOptions::default()).await });
+    let started = Instant::now();
+    while started.elapsed() < pause {
+        for number in 0..fleet.size() {
+            let at = format!("member {number}, {:.1?} into the pause", started.elapsed());
+            let found = fleet.values(number, "before", Consistency::Any).await.context(at.clone())?;
+            ensure!(found.len() == 1, "{at}: read {found:?}");
+            ensure!(
+                fleet.standing(number).await.is_none_or(|standing| standing.ready),
+                "{at}: not ready"
+            );
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    fleet.members.iter().try_for_each(|member| member.disk()?.thaw())?;
+    write.abort();
+    for number in 0..fleet.size() {
+        put(fleet, number, "after").await?;
+    }
+    fleet.all_run()
+}
+
+#[test]
+fn a_storage_pause_on_all_members_ends_none_and_local_reads_continue() {
+    verdict::on_fleet(shape(), async |fleet| {
+        put(fleet, 0, "before").await?;
+        verdict::converge(fleet, "before", verdict::CONVERGENCE_LIMIT).await?;
+        pause_all(fleet).await.context("idle")?;
+
+        let recorder = Recorder::default();
+        let mut load = writers(fleet, &recorder)?;
+        load.more(100).await?;
+        pause_all(fleet).await.context("under load")?;
+        load.more(100).await?;
+        load.stop().await?;
+        verdict::judge(fleet, "paused", &recorder, "a storage pause").await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_process_that_is_stopped_during_a_flush_does_not_exit_but_one_with_a_hung_disk_does() {
+    verdict::on_fleet(shape(), async |fleet| {
+        let leader = fleet.leader().await?;
+        let follower = (leader + 1) % 3;
+        // The frozen volume keeps the flush under way until the process has continued.
+        fleet.member(follower).disk()?.freeze()?;
+        put(fleet, leader, "flushed").await?;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        fleet.member(follower).process()?.signal("STOP")?;
+        tokio::time::sleep(DISK_TIMEOUT + Duration::from_secs(1)).await;
+        fleet.member(follower).process()?.signal("CONT")?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        fleet.member(follower).disk()?.thaw()?;
+        put(fleet, follower, "continued").await?;
+        fleet.all_run()?;
+
+        let leader = fleet.leader().await?;
+        let follower = (leader + 1) % 3;
+        fleet.member(follower).disk()?.freeze()?;
+        put(fleet, leader, "hung").await?;
+        wait::until(TIMEOUT, async || {
+            ensure!(
+                fleet.member(follower).said().contains("the disk hangs"),
+                "the follower keeps running"
+            );
+            Ok(())
+        })
+        .await
+    });
+}

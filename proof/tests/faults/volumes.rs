@@ -1,0 +1,162 @@
+//! Capacity of small ext4 volumes, and the return of disk space after deletions.
+
+use std::{
+    os::unix::fs::MetadataExt,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
+use kvfleet_api::{Code, tenant::DeleteMode};
+use kvfleet_client::data::{Client, Error, PutOptions};
+use kvfleet_local_cluster::wait;
+use kvfleet_proof::{
+    dice::{self, Dice},
+    fleet::{Disks, Fleet, Member, Shape},
+    time_limit, verdict,
+};
+
+const MIB: usize = 1 << 20;
+const VALUE_BYTES: usize = 100_000;
+const WRITERS: usize = 8;
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Benchmark limit for the return of 80% of a deleted tenant's space.
+const RECLAIM_LIMIT: Duration = Duration::from_secs(60);
+
+fn is_full_size() -> bool {
+    std::env::var_os("KVFLEET_VOLUMES").is_some()
+}
+
+fn shape(members: usize, volume_mib: usize) -> Shape {
+    let tenant = |name| format!("- name: {name}\n  quota: {{storage: 8Gi}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n");
+    Shape {
+        members,
+        volume_bytes: (volume_mib * MIB) as u64,
+        tenants: tenant("deleted") + &tenant("kept"),
+        ..Shape::three(Disks::Volumes)
+    }
+}
+
+/// Writes `key`, and retries every error but a full volume. Returns false for that one.
+async fn put(client: &Client, key: &str, value: &[u8]) -> Result<bool> {
+    wait::until(TIMEOUT, async || {
+        match client.put(key, value.to_vec(), &PutOptions::default()).await {
+            Ok(_) => Ok(true),
+            Err(Error::Refused(problem)) if problem.code == Code::InsufficientStorage => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    })
+    .await
+}
+
+/// Writes up to `count` values. Each writer stops at its first 507. Returns the acknowledged keys.
+async fn fill(fleet: &Fleet, tenant: &str, value: &[u8], count: usize) -> Result<Vec<String>> {
+    let writers = (0..WRITERS).map(|writer| async move {
+        let client = fleet.client_of(tenant, writer % fleet.size(), TIMEOUT).await?;
+        let mut written = Vec::new();
+        for number in (writer..count).step_by(WRITERS) {
+            let key = format!("k{number:06}");
+            if !put(&client, &key, value).await? {
+                break;
+            }
+            written.push(key);
+        }
+        anyhow::Ok(written)
+    });
+    Ok(try_join_all(writers).await?.concat())
+}
+
+async fn check_values(client: &Client, keys: &[String], value: &[u8]) -> Result<()> {
+    for key in keys {
+        let found = client.get(key).await.with_context(|| key.clone())?;
+        ensure!(found.is_some_and(|item| item.value == *value), "{key} was acknowledged and is lost");
+    }
+    Ok(())
+}
+
+async fn delete_tenant(fleet: &Fleet) -> Result<()> {
+    let port = fleet.admin_port(fleet.leader().await?);
+    let admin = fleet.admin()?;
+    admin.delete_tenant(port, "deleted", "standalone", DeleteMode::Delete).await?;
+    Ok(())
+}
+
+/// Allocated bytes below `directory`, without the storage engine's journals, whose size does not depend on the data.
+fn allocated(directory: &Path) -> u64 {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => allocated(&entry.path()),
+        Ok(metadata) if entry.path().extension().is_none_or(|extension| extension != "jnl") => metadata.blocks() * 512,
+        Ok(_) | Err(_) => 0,
+    };
+    entries.map(size).sum()
+}
+
+/// Fills the volumes until they refuse writes, restarts all members, and makes them writable again by a deletion.
+fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
+    verdict::on_fleet_exclusive(shape(members, volume_mib), async |fleet| {
+        let value = Dice::new(dice::seed()).noise(VALUE_BYTES);
+        let keys = fill(fleet, "deleted", &value, volume_mib * MIB / VALUE_BYTES).await?;
+        let stored_mib = keys.len() * VALUE_BYTES / MIB;
+        println!("{members} member(s) on {volume_mib}Mi: 507 after {stored_mib} MiB of values");
+        ensure!(stored_mib >= expected_mib, "{volume_mib}Mi hold only {stored_mib} MiB of values");
+        fleet.all_run()?;
+        for member in &fleet.members {
+            ensure!(
+                !member.said().contains("waits for disk space"),
+                "the reserve of {} ran out",
+                member.name
+            );
+        }
+
+        fleet.members.iter_mut().try_for_each(Member::kill)?;
+        (0..members).try_for_each(|number| fleet.start_member(number))?;
+        fleet.all_ready().await?;
+        check_values(&fleet.client_of("deleted", members - 1, TIMEOUT).await?, &keys, &value).await?;
+
+        delete_tenant(fleet).await?;
+        let count = 16 * MIB / VALUE_BYTES;
+        wait::until(TIMEOUT, async || {
+            ensure!(fill(fleet, "kept", &value, count).await?.len() == count, "the volumes stay full");
+            Ok(())
+        })
+        .await?;
+        fleet.all_run()
+    });
+}
+
+#[test]
+fn volumes_of_256_mib_hold_64_mib_of_values() {
+    check_capacity(3, 256, 64);
+    if is_full_size() {
+        check_capacity(1, 256, 64);
+        check_capacity(1, 1_024, 550);
+        check_capacity(3, 1_024, 550);
+    }
+}
+
+#[test]
+fn the_disk_space_of_a_deleted_tenant_returns_without_further_writes() {
+    let (members, bytes) = if is_full_size() { (3, 300 * MIB) } else { (1, 48 * MIB) };
+    verdict::on_fleet(shape(members, 8_192), async |fleet| {
+        let value = Dice::new(dice::seed()).noise(VALUE_BYTES);
+        let count = bytes / VALUE_BYTES;
+        // Written at the same time, so the two tenants share files.
+        let (_, kept) = futures::try_join!(fill(fleet, "deleted", &value, count), fill(fleet, "kept", &value, count / 4))?;
+        delete_tenant(fleet).await?;
+        let started = Instant::now();
+        let limit = (kept.len() * VALUE_BYTES + bytes / 5) as u64;
+        for member in &fleet.members {
+            wait::until(TIMEOUT, async || {
+                let used = allocated(&member.data.join("sm"));
+                ensure!(used <= limit, "member {} uses {used} bytes, more than {limit}", member.name);
+                Ok(())
+            })
+            .await?;
+        }
+        time_limit::check("return of 80% of a deleted tenant's space", started.elapsed(), RECLAIM_LIMIT);
+        check_values(&fleet.client_of("kept", 0, TIMEOUT).await?, &kept, &value).await?;
+        fleet.all_run()
+    });
+}

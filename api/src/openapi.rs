@@ -343,13 +343,13 @@ fn schemas() -> Value {
             "left": {"type": "array", "items": text(), "description": "Of many keys: those that the page had no room for."},
             "revision": number(),
         })),
-        "Change": object(&["type", "time"], json!({
+        "Change": object(&["type", "revision", "time"], json!({
             "type": {"type": "string", "enum": ["put", "delete", "expire", "evict", "bookmark", "end"]},
             "key": text(), "revision": number(), "time": {"type": "string", "format": "date-time"}, "item": reference("Item"),
             "problem": reference("Problem"),
             "initial": {
                 "type": "boolean",
-                "description": "Streams only: the initial records are not complete, so there is no revision to resume from. Such an end has no revision.",
+                "description": "Streams only: the initial records are not complete, so do not resume from here. Such an end omits revision.",
             },
         })),
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),

@@ -137,6 +137,7 @@ async fn the_usual_ndjson_media_types_are_accepted() {
         "application/x-jsonlines",
         "application/json-lines",
         "application/json",
+        "application/octet-stream",
     ] {
         let imported = client.call("POST", "import", &[("content-type", media)], records(0..2)).await;
         assert_eq!(imported.status, 200, "{media}");

@@ -23,6 +23,8 @@ const MEDIA_TYPES: &[&str] = &[
     "application/stream+json",
     "application/json",
     "text/jsonl",
+    // Generated clients send this.
+    "application/octet-stream",
 ];
 
 /// Bytes of a file that are examined.

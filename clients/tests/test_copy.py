@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 import member as members
-from kvfleet import Client, Operation, Refused, Unexpected, Unreachable
+from kvfleet import Client, Error, Operation, Refused, Unexpected, Unreachable
 from test_client import ENDPOINT, Broken, client_of, fed_by, item, problem
 
 #: An import gives a record new revisions and write times.
@@ -87,14 +87,15 @@ def test_a_copy_that_failed_continues_without_a_gap(there):
     assert [record.key for record in there.scan().items] == ["a", "b", "c"]
 
 
-def test_an_import_request_that_lost_a_line_fails(target):
-    def drop_a_line(request):
-        content = request.content.split(b"\n", 1)[1]
+@pytest.mark.parametrize(("kept", "error"), [(slice(1, None), "counts 3 records, but 2"), (slice(2), "only a part")], ids=["first", "last"])
+def test_an_import_request_that_lost_lines_fails(target, kept, error):
+    def drop_lines(request):
+        content = b"".join(request.content.splitlines(keepends=True)[kept])
         headers = {name: request.headers[name] for name in ("authorization", "content-type")}
         return httpx.post(request.url, headers=headers, content=content)
 
-    client = Client(target.endpoint("demo"), target.tokens["demo"], http=httpx.Client(transport=httpx.MockTransport(drop_a_line)))
-    with pytest.raises(Refused, match="invalid-body"):
+    client = Client(target.endpoint("demo"), target.tokens["demo"], http=httpx.Client(transport=httpx.MockTransport(drop_lines)))
+    with pytest.raises(Error, match=error):
         client.import_records(Operation.put(key, "x") for key in "abc")
 
 

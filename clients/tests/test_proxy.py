@@ -54,12 +54,13 @@ def test_a_conditional_write_does_not_bring_a_deleted_record_back(client, http):
         client.put("page", "again", if_revision=item.revision)
 
 
-def test_the_tag_that_nginx_sent_works_as_a_condition(http):
+def test_the_tag_that_nginx_sent_serves_for_conditions(http):
     http.put("keys/tagged", content="<p>hello</p>" * 10, headers={"content-type": "text/html"})
     tag = http.get("keys/tagged").headers["etag"]
     assert http.get("keys/tagged", headers={"if-none-match": tag}).status_code == 304
-    assert http.put("keys/tagged", content="new", headers={"if-match": tag}).status_code == 204
-    assert http.put("keys/tagged", content="newer", headers={"if-match": tag}).status_code == 412
+    assert http.put("keys/tagged", content="new", headers={"if-match": tag}).status_code == 412
+    condition = {"kv-if-revision": tag.removeprefix("W/").strip('"')}
+    assert [http.put("keys/tagged", content="new", headers=condition).status_code for _ in range(2)] == [204, 412]
 
 
 def test_the_longest_key_and_the_largest_value_pass(client):

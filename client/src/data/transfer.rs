@@ -272,6 +272,14 @@ pub struct Imported {
     pub revision: Option<u64>,
 }
 
+#[derive(Deserialize)]
+struct ImportResponse {
+    #[serde(flatten)]
+    written: Imported,
+    /// Whether the last line arrived. Members of earlier releases do not say.
+    end_seen: Option<bool>,
+}
+
 /// Writes records, up to 500 in one request: all of them or none. Nothing is written before that many have come, or [`Import::finish`].
 ///
 /// An import that has failed can be made again from its beginning: with [`OnConflict::Skip`], what is in stays as it is.
@@ -400,7 +408,13 @@ impl Import {
             .query(&[("on_conflict", self.on_conflict.as_str())])
             .header(CONTENT_TYPE, "application/x-ndjson")
             .body(body);
-        let written: Imported = self.client.send(Effect::Write, request).await?.json().await?;
+        let ImportResponse { written, end_seen } = self.client.send(Effect::Write, request).await?.json().await?;
+        if end_seen == Some(false) {
+            return Err(Error::Unexpected {
+                status: 200,
+                body: "only a part of the import request arrived; import again".to_owned(),
+            });
+        }
         self.lines.drain(..count);
         self.bytes -= bytes;
         self.done = Imported {

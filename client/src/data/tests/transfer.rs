@@ -45,6 +45,15 @@ async fn import_requests_end_with_their_count_and_fit_one_mebibyte() {
 }
 
 #[tokio::test]
+async fn an_import_request_that_was_cut_off_fails() {
+    let server = Server::start([response(200, &[], r#"{"imported":1,"skipped":0,"revision":5,"end_seen":false}"#)]).await;
+    let mut import = server.client().import_records(OnConflict::Overwrite);
+    import.add_all(["a", "b"].map(|key| Operation::put(key, "x"))).await.unwrap();
+    let finished = import.finish().await;
+    assert!(matches!(finished, Err(Error::Unexpected { .. })), "{finished:?}");
+}
+
+#[tokio::test]
 async fn an_export_reconnects_when_its_token_has_expired() {
     let expired = json!({"end": false, "problem": Problem::new(Code::TokenExpired, "expired", "t")});
     let server = Server::start([exported(&["a"], &expired), exported(&["b"], &json!({"end": true, "count": 1}))]).await;

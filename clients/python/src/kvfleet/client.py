@@ -619,6 +619,8 @@ def _results(sent: dict[str, Any]) -> list[Done]:
 
 
 def _imported(sent: dict[str, Any]) -> Imported:
+    if not sent.get("end_seen", True):
+        raise Unexpected(200, "only a part of the import request arrived; import again")
     return Imported(imported=sent["imported"], skipped=sent["skipped"], revision=sent.get("revision"))
 
 

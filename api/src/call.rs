@@ -146,17 +146,17 @@ const EXPIRES_AT: Parameter = text(
 );
 const TIMESTAMP: Parameter = text(
     "timestamp",
-    "When the write happened by the client's clock, RFC 3339 or Unix milliseconds: refused if something later is there.",
+    "When the write happened by the client's clock, RFC 3339 or Unix milliseconds (not seconds): refused if something later is there.",
 );
 const ACK: Parameter = Parameter {
     name: "ack",
     about: "When the write is answered: when a majority has it on disk, or when every voting member has applied it, too.",
     form: Form::OneOf(&["quorum", "all"]),
 };
-const IF_MATCH: Parameter = text("If-Match", "The record must have this entity tag, or be there (*).");
+const IF_MATCH: Parameter = text("If-Match", "The record must have one of these entity tags, or be there (*).");
 const IF_NONE_MATCH: Parameter = text(
     "If-None-Match",
-    "A read: answer 304 if the record has this entity tag. A write takes only *: the record must be absent.",
+    "A read is 304, and a write 412, if the record has one of these entity tags, or is there (*).",
 );
 const IF_REVISION: Parameter = number(
     "KV-If-Revision",
@@ -314,7 +314,8 @@ pub const CALLS: &[Call] = &[
         method: "PATCH",
         path: path::KEY,
         id: "patchKey",
-        summary: "Change a record that is there: its value, its metadata, its end. A JSON value takes merge patches and JSON patches.",
+        summary: "Change a record that is there: its value, its metadata, its end. A JSON value takes merge patches and JSON patches; \
+                  a body of any other media type, also application/json, replaces the whole value.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
         body: Body::Patch,
@@ -342,6 +343,7 @@ pub const CALLS: &[Call] = &[
             TIMED[0],
             TIMED[1],
             Code::ValueTooLarge,
+            Code::Conflict,
             Code::UnsupportedPatch,
             Code::IdempotencyMismatch,
             Code::InsufficientStorage,

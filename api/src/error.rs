@@ -76,7 +76,7 @@ codes! {
     KindMismatch = "kind-mismatch", 409, "The record is of another kind", false;
     /// The counter would leave the bounds that the call gives it.
     OutOfBounds = "out-of-bounds", 409, "The counter would leave its bounds", false;
-    /// The admin call conflicts with what is stored.
+    /// A JSON patch or an admin call conflicts with what is stored.
     Conflict = "conflict", 409, "The call conflicts with the current state", false;
     /// The tenant's name belongs to another Tenant object.
     TenantNameTaken = "tenant-name-taken", 409, "The tenant's name is taken", false;
@@ -92,7 +92,7 @@ codes! {
     RequestTooLarge = "request-too-large", 414, "The request line or a header is too large", false;
     /// The media type cannot be used for this call.
     UnsupportedMediaType = "unsupported-media-type", 415, "The media type is not supported", false;
-    /// A patch that cannot be done to this record.
+    /// A patch that is malformed, or exceeds a limit of depth or work.
     UnsupportedPatch = "unsupported-patch", 415, "The patch is not supported", false;
     /// Another request has the same `Idempotency-Key`.
     IdempotencyMismatch = "idempotency-mismatch", 422, "The idempotency key belongs to another request", false;

@@ -41,6 +41,8 @@ pub mod header {
     pub const META_PREFIX: &str = "kv-meta-";
     /// Metadata of a write as one JSON object, for names that a proxy drops as headers.
     pub const METADATA: &str = "kv-metadata";
+    /// The number of a record's metadata entries, sent in their place when they are too many for headers. The envelope has them.
+    pub const METADATA_OMITTED: &str = "kv-metadata-omitted";
 }
 
 /// The ports of a member, as the chart, the Services and the network policy know them.

@@ -22,7 +22,7 @@
   - {call: create, with: {key: a, value: {json: {state: new, note: 1}}}}
   - {call: patch, with: {key: a, merge: {state: paid, note: null}}, gives: {record: {value: '{"state":"paid"}'}}}
   - {call: patch, with: {key: a, steps: [{op: add, path: /tags, value: [x]}]}, gives: {record: {value: '{"state":"paid","tags":["x"]}'}}}
-  - {call: patch, with: {key: a, steps: [{op: test, path: /state, value: new}]}, fails: {code: unsupported-patch, status: 415, pointer: /state}}
+  - {call: patch, with: {key: a, steps: [{op: test, path: /state, value: new}]}, fails: {code: conflict, status: 409, pointer: /state}}
   - {call: put, with: {key: b, value: text, content_type: text/plain}}
   - {call: patch, with: {key: b, merge: {a: 1}}, fails: {code: kind-mismatch, status: 409}}
 

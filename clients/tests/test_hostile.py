@@ -126,8 +126,8 @@ REQUESTS = {
     "an overlong cursor": ("GET", f"keys?cursor={'A' * 30_000}", [], "", "invalid-cursor"),
     "an overlong path": ("GET", f"keys/{'a' * 40_000}", [], "", "request-too-large"),
     "an overlong header": ("GET", "keys/a", [f"kv-meta-a: {'a' * 40_000}"], "", "request-too-large"),
-    "a head without end": ("GET", "keys/a", [f"kv-meta-a: {'a' * 400_000}"], "", None),
-    "a thousand headers": ("GET", "keys/a", [f"kv-meta-{number}: a" for number in range(1_000)], "", None),
+    "a head without end": ("GET", "keys/a", [f"kv-meta-a: {'a' * 400_000}"], "", "request-too-large"),
+    "a thousand headers": ("GET", "keys/a", [f"kv-meta-{number}: a" for number in range(1_000)], "", "request-too-large"),
 }
 
 

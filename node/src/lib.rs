@@ -2,6 +2,7 @@
 //!
 //! A request goes `http → app → raft → state → storage`, and no layer names one above it. `lifecycle` assembles a member of them all.
 
+mod accept;
 pub mod admin;
 pub mod app;
 pub mod auth;

@@ -152,7 +152,7 @@ impl Client {
     /// Changes a record that is there; what neither `patch` nor `options` names stays.
     ///
     /// # Errors
-    /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::UnsupportedPatch`]; otherwise as [`Client::put`].
+    /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::Conflict`], [`Code::UnsupportedPatch`]; otherwise as [`Client::put`].
     pub async fn patch(&self, key: &str, patch: &Patch, options: &PutOptions) -> Result<Patched, Error> {
         let send = |header: Option<(&'static str, &str)>, body: Bytes| {
             let mut request = options.on(self.keyed(Method::PATCH, "keys", key)).body(body);

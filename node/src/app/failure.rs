@@ -146,7 +146,8 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             untouched(limited(Code::Overloaded, limit, detail))
         }
         Refusal::OtherRequest => {
-            let detail = "another request was sent with this key, and was done; give each new request a new key";
+            let detail = "a different request with this key was applied; to get its answer, send it again unchanged. Use a new key only for a new \
+                          request: a retry with a new key would apply it twice";
             Failure::new(Code::IdempotencyMismatch, detail).pointer("Idempotency-Key")
         }
         Refusal::TooManyRequestIds { limit } => {

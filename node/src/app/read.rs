@@ -158,6 +158,34 @@ impl App {
         })
     }
 
+    /// Reads a record's revision (0 if it is absent) and the shard's latest revision, linearizably, for the conditions of a write.
+    /// `action` is that write: the scope `read` is not needed, because a failed condition reveals the revision too.
+    ///
+    /// # Errors
+    /// Those of [`App::admit`]; that no leader answered in time.
+    pub async fn revision_before_write(
+        &self,
+        principal: &Principal,
+        action: &Action<'_>,
+        key: &str,
+        deadline: Instant,
+    ) -> Result<(u64, u64), Failure> {
+        let read = async {
+            let (admission, mut point) = self.point(principal, action, Reading::default(), deadline).await?;
+            let tenant = admission.tenant().id;
+            let mut record = self.look_at(&point, tenant, key, deadline).await?;
+            if record.take_if(|record| record.is_expired(point.now_ms)).is_some() {
+                point = self.group.record_time(point, deadline).await?;
+                record = self.look_at(&point, tenant, key, deadline).await?;
+            }
+            Ok((record.map_or(0, |record| record.revision), point.view.revision()))
+        };
+        read.await.map_err(|Failure(problem)| match problem.status {
+            500.. => failure::untouched(Failure(problem)),
+            _ => Failure(problem),
+        })
+    }
+
     /// Reads a record from the store, as of the view's stamp.
     async fn look_at(&self, point: &ReadPoint, tenant: TenantId, key: &str, deadline: Instant) -> Result<Option<Record>, Failure> {
         let (view, key) = (Arc::clone(&point.view), key.to_owned());

@@ -62,7 +62,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    pub(super) fn new(epoch: Instant) -> Self {
+    pub(crate) fn new(epoch: Instant) -> Self {
         let activity = Activity {
             epoch,
             word: AtomicU64::new(0),
@@ -86,6 +86,11 @@ impl Activity {
     /// The answer has been handed over.
     pub fn answered(&self) {
         self.step(|phase| (phase == BUSY).then_some(ANSWERED));
+    }
+
+    /// Tests whether no request is being served and no response is being sent.
+    pub(crate) fn is_between_requests(&self) -> bool {
+        matches!(self.word.load(Ordering::Relaxed) & PHASE, NEW | IDLE)
     }
 
     /// All that was handed over is sent.

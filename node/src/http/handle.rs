@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Instant};
 use axum::{
     body::Body,
     extract::Request,
-    http::{Method, header},
+    http::{Method, StatusCode, header},
     response::Response,
 };
 use hyper::body::Body as _;
@@ -19,24 +19,19 @@ use super::{
     elsewhere,
     port::Port,
     reply,
-    request::{call::Call, refuse},
+    request::{call::Call, headers},
     resource::{
         batch, changes, counter, create, delete, error_pages, export, get, import, list, many, openapi, patch, put, range, scan, swagger,
         usage, whoami,
     },
     route::{Resource, Route},
+    server::check_size,
 };
 use crate::{
     metrics::{Observation, Requests},
     otlp::Span,
     problem::Failure,
 };
-
-/// The longest path with query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four of them, and a cursor.
-const LONGEST_TARGET: usize = 32 << 10;
-
-/// The most bytes of headers: tenants' metadata (8 KiB), a token (4 KiB), and what proxies add.
-const LONGEST_HEADERS: usize = 32 << 10;
 
 impl Port {
     /// The answer to a request, whatever it asks for. No router stands before this: a path is taken apart once, and only here.
@@ -49,7 +44,7 @@ impl Port {
             .map_or(("unmatched", String::new()), |route| (route.label(), route.tenant.clone()));
 
         let mut call = Call::new(self, request);
-        let outcome = match check_size(&call).and(route) {
+        let outcome = match check_head(&call).and(route) {
             Ok(route) => run(&mut call, route).await,
             Err(failure) => Err(failure),
         };
@@ -57,9 +52,16 @@ impl Port {
             Err(failure) if call.elsewhere.is_some() || failure.0.code == Code::RouteNotFound => {
                 match Box::pin(elsewhere::answer(&mut call, label, failure)).await {
                     // The member that has answered it has counted and logged it.
-                    Ok(response) => return response,
+                    Ok(mut response) => {
+                        reply::headers::limit_metadata(response.headers_mut());
+                        return response;
+                    }
                     Err(failure) => Err(failure),
                 }
+            }
+            Ok(mut response) => {
+                reply::headers::vary(&call.head.method, label, &mut response);
+                Ok(response)
             }
             outcome => outcome,
         };
@@ -75,6 +77,7 @@ impl Port {
             }
         };
         reply::headers::details(&call, &mut response);
+        reply::headers::limit_metadata(response.headers_mut());
         if call.head.method == Method::HEAD {
             without_body(&mut response);
             sent = 0;
@@ -135,27 +138,16 @@ fn log(call: &Call, tenant: &str, code: Code, observation: Observation) {
 /// The length of a body says what a GET would have brought.
 fn without_body(response: &mut Response) {
     let body = std::mem::take(response.body_mut());
-    if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {
+    let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
+    if let Some(length) = body.size_hint().exact().filter(|_| has_content) {
         response.headers_mut().insert(header::CONTENT_LENGTH, length.into());
     }
 }
 
-/// hyper has limits of its own, far above these, which it answers without a word.
-fn check_size(call: &Call) -> Result<(), Failure> {
-    let target = call.head.uri.path_and_query().map_or(0, |target| target.as_str().len());
-    if target > LONGEST_TARGET {
-        return Err(refuse::too_large("the path with its query", LONGEST_TARGET, 414));
-    }
-    let headers: usize = call
-        .head
-        .headers
-        .iter()
-        .map(|(name, value)| name.as_str().len() + value.len() + 4)
-        .sum();
-    if headers > LONGEST_HEADERS {
-        return Err(refuse::too_large("all headers together", LONGEST_HEADERS, 431));
-    }
-    Ok(())
+/// Checks what holds for the head of every call.
+fn check_head(call: &Call) -> Result<(), Failure> {
+    check_size(&call.head)?;
+    headers::check_write(&call.head.method, call.headers())
 }
 
 async fn run(call: &mut Call, route: Route) -> Result<Response<Body>, Failure> {

@@ -5,6 +5,7 @@
 
 pub(super) mod body;
 pub(super) mod call;
+mod canonical;
 pub(super) mod coding;
 pub(super) mod condition;
 pub(super) mod cursor;
@@ -14,7 +15,7 @@ pub(super) mod expiry;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
 pub(super) mod headers;
-mod idempotency;
+pub(super) mod idempotency;
 pub(super) mod key;
 pub(super) mod kind;
 pub(super) mod lines;

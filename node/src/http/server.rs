@@ -4,8 +4,11 @@
 //! hyper itself, not `axum::serve`, because a slow or silent client must not hold a connection for as long as it likes, and because a member that is
 //! going away tells its clients on every answer (`Connection: close`) some time before it closes the door.
 
+mod head;
 mod idle;
 mod members;
+mod request_body;
+mod socket;
 mod streamed;
 
 use std::{
@@ -19,9 +22,10 @@ use std::{
 
 use axum::{
     body::Body,
-    http::{HeaderValue, Request, header},
+    http::{HeaderValue, Request, StatusCode, Version, header},
     response::Response,
 };
+use futures::future::Either;
 use hyper::{
     body::{Body as _, Incoming},
     server::conn::http1,
@@ -34,8 +38,11 @@ use tokio::{
     sync::watch,
 };
 
+pub(super) use head::check_size;
 use idle::IdleTimer;
 pub(crate) use idle::looks;
+use request_body::BodyState;
+use socket::Socket;
 use streamed::Streamed;
 
 use crate::{
@@ -48,8 +55,11 @@ use crate::{
 /// balancers usually keep an idle connection, so that they close it and not we, under a request that is on its way.
 const HEAD: Duration = Duration::from_secs(75);
 
-/// Where hyper itself stops reading a head, with a bare 431: far above what the handler describes.
+/// Where hyper itself stops reading a head: far above the limits that the handler checks.
 const HARD_HEAD_BYTES: usize = 128 << 10;
+
+/// Time for which a server that shuts down still drains a refused body.
+const DRAIN_AT_SHUTDOWN: Duration = Duration::from_secs(2);
 
 /// A running server. Dropping it stops it at once.
 pub struct Server {
@@ -157,6 +167,50 @@ impl Drop for Server {
 struct Shared {
     activity: Arc<Activity>,
     closing: Arc<AtomicBool>,
+    body: Arc<BodyState>,
+}
+
+/// The HTTP version of a request, as far as it decides whether the connection can be reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Persistence {
+    Http11,
+    Http10KeepAlive,
+    Http10,
+}
+
+impl Persistence {
+    fn of<B>(request: &Request<B>) -> Self {
+        match request.version() {
+            Version::HTTP_10 if head::asks_keep_alive(request.headers()) => Persistence::Http10KeepAlive,
+            Version::HTTP_10 => Persistence::Http10,
+            _ => Persistence::Http11,
+        }
+    }
+}
+
+impl Shared {
+    /// Adds `Connection: close` if the connection ends after this response. hyper adds it if the client has asked for that.
+    fn announce_close(&self, persistence: Persistence, response: &mut Response) {
+        let is_persistent = match persistence {
+            Persistence::Http11 => true,
+            // Without a length, the end of the connection marks the end of the body.
+            Persistence::Http10KeepAlive => {
+                response.body().size_hint().exact().is_some() || response.headers().contains_key(header::CONTENT_LENGTH)
+            }
+            Persistence::Http10 => false,
+        };
+        if is_persistent && !self.body.is_unread() && !self.closing.load(Ordering::Relaxed) {
+            return;
+        }
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        if persistence != Persistence::Http11 {
+            // hyper would otherwise append `keep-alive`.
+            *response.version_mut() = Version::HTTP_10;
+        }
+        if response.status() == StatusCode::TOO_MANY_REQUESTS {
+            self.body.set_rate_limited();
+        }
+    }
 }
 
 async fn connection<A, F>(
@@ -185,7 +239,12 @@ async fn connection<A, F>(
     };
     let stream = Watched::new(stream, Arc::clone(seat.activity()));
     let Some(tls) = tls else {
-        return requests(stream, answer, closing, stopped, seat).await;
+        // A forwarded request was checked by the member that received it.
+        let checked = move |request: Request<Body>| match head::check(&request) {
+            Ok(()) => Either::Left(answer(request)),
+            Err(failure) => Either::Right(Box::pin(std::future::ready(head::refusal(failure)))),
+        };
+        return requests(stream, checked, closing, stopped, seat).await;
     };
     let forwarded = move |mut request: Request<Body>| {
         request.extensions_mut().insert(Forwarded);
@@ -203,10 +262,12 @@ where
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let activity = Arc::clone(seat.activity());
-    let shared = Arc::new(Shared { activity, closing });
+    let (activity, body) = (Arc::clone(seat.activity()), Arc::<BodyState>::default());
+    let socket = Socket::new(stream, Arc::clone(&activity), Arc::clone(&body));
+    let shared = Arc::new(Shared { activity, closing, body });
     let service = service_fn(move |request: Request<Incoming>| {
-        let answer = shared.activity.begin().then(|| answer(request.map(Body::new)));
+        let persistence = Persistence::of(&request);
+        let answer = shared.activity.begin().then(|| answer(request.map(|body| shared.body.track(body))));
         let shared = Arc::clone(&shared);
         async move {
             let Some(answer) = answer else {
@@ -214,9 +275,7 @@ where
                 return std::future::pending().await;
             };
             let mut response = answer.await;
-            if shared.closing.load(Ordering::Relaxed) {
-                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-            }
+            shared.announce_close(persistence, &mut response);
             if response.body().size_hint().exact().is_none() {
                 return Ok(response.map(|body| Body::new(Streamed::new(body, Arc::clone(&shared.activity)))));
             }
@@ -224,23 +283,35 @@ where
             Ok::<_, Infallible>(response)
         }
     });
-    let serving = http1::Builder::new()
+    let mut serving = http1::Builder::new()
         .timer(IdleTimer)
         .header_read_timeout(HEAD)
         .max_buf_size(HARD_HEAD_BYTES)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut serving = std::pin::pin!(serving);
+        .serve_connection(TokioIo::new(socket), service);
     // Clients break off connections at any moment; that is no news.
     tokio::select! {
-        _ = serving.as_mut() => {}
-        () = looks(seat.activity()) => {}
+        _ = &mut serving => {}
+        () = looks(seat.activity()) => return,
         () = until(&mut stopped, |stop| stop != Stop::No) => {
-            serving.as_mut().graceful_shutdown();
+            std::pin::Pin::new(&mut serving).graceful_shutdown();
             tokio::select! {
-                _ = serving => {}
-                () = cut_off(&mut stopped) => {}
+                _ = &mut serving => {}
+                () = cut_off(&mut stopped) => return,
             }
         }
+    }
+    let closing = {
+        let parts = serving.into_parts();
+        Box::pin(parts.io.into_inner().close(parts.read_buf))
+    };
+    let shutdown = async {
+        until(&mut stopped, |stop| stop != Stop::No).await;
+        let _ = tokio::time::timeout(DRAIN_AT_SHUTDOWN, cut_off(&mut stopped)).await;
+    };
+    tokio::select! {
+        biased;
+        () = closing => {}
+        () = shutdown => {}
     }
 }
 

@@ -7,7 +7,7 @@ use axum::{
     extract::State,
     http::{
         HeaderMap,
-        header::{ACCEPT, CONTENT_TYPE},
+        header::{CONTENT_TYPE, VARY},
     },
     response::{IntoResponse, Response},
     routing::get,
@@ -21,6 +21,7 @@ use prometheus_client::{
 
 use super::{member::MemberFigures, ports, process, requests::Requests};
 use crate::{
+    accept,
     connections::Roster,
     problem::{self, Failure},
 };
@@ -69,8 +70,7 @@ async fn metrics(State(registry): State<Arc<Registry>>, headers: HeaderMap) -> R
 
 /// One scrape as an HTTP answer: OpenMetrics for those who ask for it, as Prometheus does, and its older text for all others.
 pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
-    let accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let (media_type, text) = if accepted.into_iter().any(|value| value.contains("application/openmetrics-text")) {
+    let (media_type, text) = if accept::prefers(headers, "application/openmetrics-text", "text/plain") {
         ("application/openmetrics-text; version=1.0.0; charset=utf-8", exposition(registry))
     } else {
         let mut text = String::new();
@@ -78,7 +78,7 @@ pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
         (prometheus_text::CONTENT_TYPE, written.map(|()| text))
     };
     match text {
-        Ok(text) => ([(CONTENT_TYPE, media_type)], text).into_response(),
+        Ok(text) => ([(CONTENT_TYPE, media_type), (VARY, "accept")], text).into_response(),
         Err(error) => Failure::new(Code::Internal, format!("the metrics cannot be written: {error}")).into_response(),
     }
 }
@@ -87,6 +87,7 @@ pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
 mod tests {
     use std::time::Duration;
 
+    use axum::http::header::ACCEPT;
     use kvfleet_api::{
         Code,
         admin::{MemberState, Role},
@@ -185,6 +186,7 @@ mod tests {
         let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.2,*/*;q=0.1";
         for (accept, media_type) in [
             (Some(prometheus), "application/openmetrics-text; version=1.0.0; charset=utf-8"),
+            (Some("application/openmetrics-text;q=0"), "text/plain; version=0.0.4; charset=utf-8"),
             (Some("*/*"), "text/plain; version=0.0.4; charset=utf-8"),
             (None, "text/plain; version=0.0.4; charset=utf-8"),
         ] {

@@ -46,10 +46,8 @@ impl Answer {
     ) -> Response {
         let (mut head, body) = response.into_parts();
         let is_stream = head.headers.remove(header::TRANSFER_ENCODING).is_some();
-        // With a refusal it says that the request's body was not read, which holds for the client's connection too.
-        if head.status.as_u16() < 400 {
-            head.headers.remove(header::CONNECTION);
-        }
+        // It concerns the other connection. This member's server decides about the client's.
+        head.headers.remove(header::CONNECTION);
         let lost = link.lost();
         let stop = async move {
             tokio::select! {

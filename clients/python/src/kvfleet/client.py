@@ -219,7 +219,7 @@ class Client:
         At most one of: `value` takes the value's place, and must be of the record's kind; `merge` is a merge patch (RFC 7396) and `steps`
         a JSON patch (RFC 6902) of a JSON value. Without `content_type`, a str or bytes keeps the record's kind and media type.
 
-        Refused: ``key-not-found``, ``kind-mismatch``, ``unsupported-patch``; otherwise as `put`.
+        Refused: ``key-not-found``, ``kind-mismatch``, ``conflict``, ``unsupported-patch``; otherwise as `put`.
         """
         if (value is not None) + (merge is not _KEEP) + (steps is not None) > 1:
             raise ValueError("patch takes one of value, merge and steps")

@@ -66,10 +66,10 @@ pub(in crate::http) async fn compress(headers: &HeaderMap, response: Response, m
     Response::from_parts(head, body)
 }
 
-/// Says that the body is compressed, and that other callers get another one. A plain answer needs no `Vary`: it suits everyone.
+/// Says that the body is compressed, and that other callers get another one.
 pub(in crate::http) fn tell(coding: Coding, headers: &mut HeaderMap) {
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(coding.name()));
-    headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
+    headers.entry(header::VARY).or_insert(HeaderValue::from_static("accept-encoding"));
 }
 
 /// Text, and not compressed already.

@@ -1,15 +1,55 @@
 //! Headers that several answers have: a record's revision and end, and what the caller asked to be told.
 
 use axum::{
-    http::{HeaderMap, HeaderName, HeaderValue, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     response::Response,
 };
-use kvfleet_api::header as kv;
+use kvfleet_api::{header as kv, path};
 
 use crate::{
     http::{request::call::Call, time},
     state::Written,
 };
+
+/// `Vary` of a response that has several formats. Any other successful read varies only by its content coding.
+pub(in crate::http) const VARY_BY_FORMAT: &str = "accept, accept-encoding";
+
+/// Headers in a response, without `Date`, `Content-Length` and `Connection`. Python's `http.client` reads 99 in all and hyper 100, and a
+/// proxy usually adds one.
+const MAX_HEADERS: usize = 95;
+
+/// Adds `Vary` to a successful read whose handler has not set it.
+pub(in crate::http) fn vary(method: &Method, route: &str, response: &mut Response) {
+    if response.status() == StatusCode::OK && matches!(*method, Method::GET | Method::HEAD) {
+        let names = if route == path::CHANGES {
+            VARY_BY_FORMAT
+        } else {
+            "accept-encoding"
+        };
+        response
+            .headers_mut()
+            .entry(header::VARY)
+            .or_insert_with(|| HeaderValue::from_static(names));
+    }
+}
+
+/// Replaces all `KV-Meta-*` headers by their count if common clients could not read the response. A subset could pass for the whole.
+pub(in crate::http) fn limit_metadata(headers: &mut HeaderMap) {
+    if headers.len() <= MAX_HEADERS {
+        return;
+    }
+    // A relayed response has them already.
+    let framing = [header::DATE, header::CONTENT_LENGTH];
+    if headers.keys().filter(|name| !framing.contains(name)).count() <= MAX_HEADERS {
+        return;
+    }
+    let metadata = headers.keys().filter(|name| name.as_str().starts_with(kv::META_PREFIX));
+    let metadata: Vec<HeaderName> = metadata.cloned().collect();
+    for name in &metadata {
+        headers.remove(name);
+    }
+    headers.insert(HeaderName::from_static(kv::METADATA_OMITTED), metadata.len().into());
+}
 
 /// A record's entity tag: its revision, strong.
 pub(in crate::http) fn etag(revision: u64) -> HeaderValue {

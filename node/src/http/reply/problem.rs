@@ -6,11 +6,22 @@ use axum::{
 };
 use kvfleet_api::{Code, Problem, call::allow};
 
-use crate::{http::request::call::Call, problem};
+use crate::{
+    http::request::{call::Call, condition},
+    problem,
+};
+
+/// The usual advice, to read again, would loop forever behind a proxy that weakens every tag.
+const WEAK_TAG: &str = "If-Match: a weak entity tag never matches, and a compressing proxy may have weakened it; send the tag without W/, \
+                        or on a write the revision in KV-If-Revision";
 
 pub(in crate::http) fn answer(call: &mut Call, mut problem: Problem, path: &'static str) -> Response {
     problem.trace_id = call.trace.id().to_owned();
     let code = problem.code;
+    if code == Code::PreconditionFailed && condition::has_only_weak_tags(call.headers()) {
+        problem.detail = WEAK_TAG.to_owned();
+        problem.pointer = Some("If-Match".to_owned());
+    }
     let unknown_coding = code == Code::UnsupportedMediaType && problem.pointer.as_deref() == Some("Content-Encoding");
     let current = problem.current_revision;
     let mut response = problem::answer(problem);
@@ -39,9 +50,6 @@ pub(in crate::http) fn answer(call: &mut Call, mut problem: Problem, path: &'sta
         Code::NoLeader if path == kvfleet_api::path::CHANGES => add(header::CONNECTION, HeaderValue::from_static("close")),
         Code::PreconditionFailed | Code::DeadlineExceeded => call.revision = current.filter(|current| *current != 0).or(call.revision),
         _ => {}
-    }
-    if call.upload.leave(code) {
-        add(header::CONNECTION, HeaderValue::from_static("close"));
     }
     response
 }

@@ -44,14 +44,6 @@ const fn longest_coded(limit: u64) -> u64 {
     limit.saturating_mul(2).saturating_add(64 << 10)
 }
 
-/// How much of a refused body is still taken, and for how long, so that the client reads our answer before it meets a closed
-/// connection.
-const LINGER_BYTES: u64 = 32 << 20;
-const LINGER: Duration = Duration::from_secs(2);
-
-/// The same for a tenant above its rate limit: the usual largest value. More would let it take by refusals what it may not have.
-const LINGER_BYTES_OVER_RATE: u64 = 1 << 20;
-
 /// A body that has been read.
 #[derive(Debug)]
 pub(in crate::http) struct Received {
@@ -63,8 +55,6 @@ pub(in crate::http) struct Received {
 /// A body that may not have been read yet.
 pub(in crate::http) struct Upload {
     body: Body,
-    /// The client waits for `100 Continue` before it sends the body: unless we ask for it, nothing comes.
-    waits: bool,
     patience: Patience,
     /// What it is compressed with. Whether that is known here is told when it is read: only then does it matter.
     coding: Result<Option<Coding>, Failure>,
@@ -74,14 +64,10 @@ pub(in crate::http) struct Upload {
 
 impl Upload {
     pub(in crate::http) fn new(body: Body, headers: &HeaderMap) -> Self {
-        let waits = headers
-            .get("expect")
-            .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"));
         // Most requests have no body, and pay for no look.
         let coding = if body.is_end_stream() { Ok(None) } else { Coding::of_body(headers) };
         Upload {
             body,
-            waits,
             patience: PATIENCE,
             coding,
             received: 0,
@@ -250,23 +236,6 @@ impl Upload {
         let refuse = || Failure::new(Code::InvalidBody, "this call takes no body");
         self.read(0, None, refuse).await.map(drop)
     }
-
-    /// After a refusal: whether the rest of the body is still under way, in which case the connection cannot be used again. It is read and
-    /// dropped for a moment, in the background: a client that is still sending would otherwise see its connection reset instead of why.
-    pub(in crate::http) fn leave(&mut self, code: Code) -> bool {
-        let body = std::mem::take(&mut self.body);
-        if body.is_end_stream() {
-            return false;
-        }
-        if !self.waits {
-            let most = match code {
-                Code::RateLimited => LINGER_BYTES_OVER_RATE,
-                _ => LINGER_BYTES,
-            };
-            tokio::spawn(timeout(LINGER, drain(body, most)));
-        }
-        true
-    }
 }
 
 /// What has come of a body.
@@ -346,15 +315,6 @@ impl Gathered {
         }
         let value = if all.is_empty() { first } else { Bytes::from(all) };
         Received { value, share }
-    }
-}
-
-async fn drain(mut body: Body, most: u64) {
-    let mut taken = 0u64;
-    while taken < most
-        && let Some(Ok(frame)) = body.frame().await
-    {
-        taken += frame.data_ref().map_or(0, |data| data.len() as u64);
     }
 }
 

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::Code;
 
 use super::refuse;
-use crate::problem::Failure;
+use crate::{accept, problem::Failure};
 
 /// What bodies may be compressed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +55,17 @@ impl Coding {
 
     /// The one that an answer should have: what the caller likes best, and of two that it likes as much, zstd, which is faster and smaller.
     pub(in crate::http) fn of_answer(headers: &HeaderMap) -> Option<Self> {
+        let (gzip, zstd) = Self::weights(headers);
+        (gzip.max(zstd) > 0).then_some(if zstd >= gzip { Coding::Zstd } else { Coding::Gzip })
+    }
+
+    /// Tests whether a response may be compressed with gzip. Without `Accept-Encoding`, any coding is acceptable (RFC 9110, 12.5.3).
+    pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
+        !headers.contains_key(header::ACCEPT_ENCODING) || Self::weights(headers).0 > 0
+    }
+
+    /// The weights of gzip and zstd in `Accept-Encoding`; 0 for a coding that the client likes less than none.
+    fn weights(headers: &HeaderMap) -> (u16, u16) {
         let (mut gzip, mut zstd, mut identity, mut others) = (None, None, None, None);
         for member in members(headers, &header::ACCEPT_ENCODING) {
             let (name, quality) = member.split_once(';').unwrap_or((member, ""));
@@ -68,13 +79,8 @@ impl Coding {
                 None => {}
             }
         }
-        let wanted = |quality: Option<u16>| quality.or(others).unwrap_or(0);
-        let (gzip, zstd) = (wanted(gzip), wanted(zstd));
-        let best = gzip.max(zstd);
-        if best == 0 || identity.is_some_and(|identity| identity > best) {
-            return None;
-        }
-        Some(if zstd == best { Coding::Zstd } else { Coding::Gzip })
+        let wanted = |quality: Option<u16>| quality.or(others).filter(|quality| Some(*quality) >= identity).unwrap_or(0);
+        (wanted(gzip), wanted(zstd))
     }
 }
 
@@ -95,13 +101,7 @@ fn quality_of(parameter: &str) -> u16 {
         return 1_000;
     }
     let number = parameter.strip_prefix("q=").or_else(|| parameter.strip_prefix("Q="));
-    let quality = number.and_then(|number| number.trim().parse::<f32>().ok());
-    match quality.filter(|quality| (0.0..=1.0).contains(quality)) {
-        // Between 0 and 1,000: nothing is lost but parts of a thousandth.
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-        Some(quality) => (quality * 1_000.0) as u16,
-        None => 0,
-    }
+    number.and_then(accept::thousandths).unwrap_or(0)
 }
 
 #[cfg(test)]

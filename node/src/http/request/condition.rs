@@ -3,15 +3,69 @@
 
 use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::header as kv;
+use tokio::time::Instant;
 
 use super::{headers, refuse};
-use crate::{problem::Failure, state::Condition};
+use crate::{
+    app::{Action, App, Principal},
+    problem::Failure,
+    state::Condition,
+};
 
 /// A revision that no record has: for entity tags that are well formed and none of ours, and for weak ones.
 const NO_REVISION: u64 = u64::MAX;
 
-/// The condition of a write. Two that say the same are one; two that differ are refused.
-pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Condition, Failure> {
+/// The conditions of a write. The state machine checks one revision, so lists of entity tags must be resolved first.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::http) struct OfWrite {
+    pub(super) single: Condition,
+    /// The revisions of an `If-Match` with several strong tags; otherwise empty.
+    one_of: Vec<u64>,
+    /// The revisions in `If-None-Match`.
+    none_of: Vec<u64>,
+}
+
+impl OfWrite {
+    /// Returns the condition for the state machine. Only a list of tags costs a read of the record's revision.
+    pub(in crate::http) async fn resolve(
+        &self,
+        app: &App,
+        (principal, action): (&Principal, &Action<'_>),
+        key: &str,
+        deadline: Instant,
+    ) -> Result<Condition, Failure> {
+        if self.one_of.is_empty() && self.none_of.is_empty() {
+            return Ok(self.single);
+        }
+        let (current, latest) = Box::pin(app.revision_before_write(principal, action, key, deadline)).await?;
+        Ok(self.given(current, latest))
+    }
+
+    /// Reduces the lists to one condition, given the record's revision (0 if it is absent) and the shard's `latest` one.
+    fn given(&self, current: u64, latest: u64) -> Condition {
+        let holds = match self.single {
+            Condition::None => true,
+            Condition::Present => current != 0,
+            Condition::Absent => current == 0,
+            Condition::Revision(wanted) => current == wanted,
+        };
+        if !holds || self.none_of.contains(&current) || !(self.one_of.is_empty() || self.one_of.contains(&current)) {
+            // The state machine refuses it, unless it knows the request by its `Idempotency-Key`.
+            Condition::Revision(NO_REVISION)
+        } else if self.one_of.is_empty() && self.none_of.iter().all(|excluded| *excluded <= latest) {
+            // Revisions are never reused, so no later write can give the record an excluded one.
+            self.single
+        } else if current == 0 {
+            Condition::Absent
+        } else {
+            Condition::Revision(current)
+        }
+    }
+}
+
+/// The conditions of a write. Two single ones that say the same are one; two that differ are refused.
+pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<OfWrite, Failure> {
+    let (mut one_of, mut none_of) = (Vec::new(), Vec::new());
     let mut found = Condition::None;
     let mut add = |name: &str, condition: Condition| {
         if found != Condition::None && found != condition {
@@ -21,23 +75,21 @@ pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Condition, Failur
         found = condition;
         Ok(())
     };
-    if let Some(tags) = parse(headers, &header::IF_MATCH, "If-Match")? {
-        let condition = match tags {
-            Tags::Any => Condition::Present,
-            Tags::Listed(tags) => match tags.as_slice() {
-                [tag] => Condition::Revision(tag.strong_revision().unwrap_or(NO_REVISION)),
-                _ => return Err(refuse::parameter("If-Match", "a write takes one entity tag")),
-            },
-        };
-        add("If-Match", condition)?;
+    match parse(headers, &header::IF_MATCH, "If-Match")? {
+        None => {}
+        Some(Tags::Any) => add("If-Match", Condition::Present)?,
+        Some(Tags::Listed(tags)) => {
+            let revisions = || tags.iter().filter_map(Tag::strong_revision);
+            match revisions().nth(1) {
+                None => add("If-Match", Condition::Revision(revisions().next().unwrap_or(NO_REVISION)))?,
+                Some(_) => one_of.extend(revisions()),
+            }
+        }
     }
     match parse(headers, &header::IF_NONE_MATCH, "If-None-Match")? {
         None => {}
         Some(Tags::Any) => add("If-None-Match", Condition::Absent)?,
-        Some(Tags::Listed(_)) => {
-            let detail = "a write takes only `*`: the record must be absent";
-            return Err(refuse::parameter("If-None-Match", detail));
-        }
+        Some(Tags::Listed(tags)) => none_of.extend(tags.iter().filter_map(|tag| tag.revision).filter(|revision| *revision != 0)),
     }
     if let Some(text) = headers::text(headers, &HeaderName::from_static(kv::IF_REVISION))? {
         let detail = "it is a revision in decimal digits; 0 = the record must be absent";
@@ -48,7 +100,16 @@ pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Condition, Failur
         };
         add("KV-If-Revision", condition)?;
     }
-    Ok(found)
+    Ok(OfWrite {
+        single: found,
+        one_of,
+        none_of,
+    })
+}
+
+/// Tests whether `If-Match` can never hold because all its tags are weak.
+pub(in crate::http) fn has_only_weak_tags(headers: &HeaderMap) -> bool {
+    matches!(parse(headers, &header::IF_MATCH, "If-Match"), Ok(Some(Tags::Listed(tags))) if tags.iter().all(|tag| tag.weak))
 }
 
 /// What the conditions of a read make of a record that is there.
@@ -119,8 +180,16 @@ impl Tag {
 /// The tags of a header that may be there; `label` is its name for people.
 fn parse(headers: &HeaderMap, name: &HeaderName, label: &str) -> Result<Option<Tags>, Failure> {
     let refuse = || refuse::parameter(label, "it is `*` or an entity tag in quotes, as the ETag of an answer");
-    let text = headers::text(headers, name)?;
-    text.map(|text| tags(text).ok_or_else(refuse)).transpose()
+    let mut lines = headers
+        .get_all(name)
+        .into_iter()
+        .map(|line| String::from_utf8_lossy(line.as_bytes()));
+    let Some(mut text) = lines.next() else { return Ok(None) };
+    // Several lines are one list (RFC 9110, 5.3).
+    for line in lines {
+        text.to_mut().extend([",", &*line]);
+    }
+    tags(text.trim()).map(Some).ok_or_else(refuse)
 }
 
 /// `*`, or entity tags with commas between them (RFC 9110, 8.8.3); none when it is neither.
@@ -129,7 +198,9 @@ fn tags(text: &str) -> Option<Tags> {
         return Some(Tags::Any);
     }
     let mut tags = Vec::new();
-    let mut rest = text;
+    // A list may have empty elements (RFC 9110, 5.6.1.2).
+    const SEPARATORS: [char; 3] = [',', ' ', '\t'];
+    let mut rest = text.trim_matches(SEPARATORS);
     loop {
         let (weak, quoted) = rest.strip_prefix("W/").map_or((false, rest), |quoted| (true, quoted));
         let (opaque, after) = quoted.strip_prefix('"')?.split_once('"')?;
@@ -140,7 +211,7 @@ fn tags(text: &str) -> Option<Tags> {
         if rest.is_empty() {
             return Some(Tags::Listed(tags));
         }
-        rest = rest.strip_prefix(',')?.trim_start();
+        rest = rest.strip_prefix(',')?.trim_start_matches(SEPARATORS);
     }
 }
 
@@ -176,15 +247,28 @@ mod tests {
             (&[("if-match", "\"0\"")], Some(Condition::Revision(NO_REVISION))),
             (&[("kv-if-revision", "7"), ("if-match", "\"8\"")], None),
             (&[("if-match", "*"), ("if-none-match", "*")], None),
-            (&[("if-match", "\"1\", \"2\"")], None),
+            (&[("if-match", "W/\"1\", \"2\"")], Some(Condition::Revision(2))),
             (&[("if-match", "42")], None),
             (&[("if-match", "")], None),
             (&[("if-match", "\"42")], None),
-            (&[("if-none-match", "\"42\"")], None),
             (&[("kv-if-revision", "-1")], None),
             (&[("kv-if-revision", "")], None),
         ] {
-            assert_eq!(of_write(&headers(pairs)).ok(), wanted, "{pairs:?}");
+            let found = of_write(&headers(pairs)).map(|conditions| conditions.single);
+            assert_eq!(found.ok(), wanted, "{pairs:?}");
+        }
+    }
+
+    #[test]
+    fn a_resolved_list_still_guards_against_a_concurrent_write() {
+        for (header, current, wanted) in [
+            (("if-match", "\"5\", \"7\""), 7, Condition::Revision(7)),
+            (("if-match", "\"5\", \"7\""), 6, Condition::Revision(NO_REVISION)),
+            (("if-none-match", "\"5\""), 7, Condition::None),
+            (("if-none-match", "\"11\""), 7, Condition::Revision(7)),
+            (("if-none-match", "\"11\""), 0, Condition::Absent),
+        ] {
+            assert_eq!(of_write(&headers(&[header])).unwrap().given(current, 10), wanted, "{header:?}");
         }
     }
 

@@ -9,6 +9,7 @@ use serde_json::{Value, value::RawValue};
 
 use super::{
     body::Upload,
+    canonical,
     coding::Coding,
     condition, cursor,
     decoder::{Decoder, PIECE},
@@ -82,7 +83,7 @@ fn head(bytes: &[u8]) {
             "an import refuses what was exported"
         );
     }
-    if let Ok(Condition::Revision(revision)) = condition::of_write(&headers) {
+    if let Ok(Condition::Revision(revision)) = condition::of_write(&headers).map(|conditions| conditions.single) {
         assert_ne!(revision, 0, "no record has it");
     }
     let _ = condition::OfRead::parse(&headers).map(|conditions| conditions.judge(42));
@@ -144,6 +145,9 @@ fn cursor(bytes: &[u8]) {
 /// A JSON body of any call that writes.
 fn operations(bytes: &[u8]) {
     let body = Bytes::copy_from_slice(bytes);
+    for form in canonical::forms(bytes) {
+        assert!(serde_json::from_str::<&RawValue>(&form).is_ok(), "a canonical form is JSON");
+    }
     if let Ok(list) = json::parse::<List<Sent<'_>>>(&body) {
         for sent in list.all(1_000).into_iter().flatten() {
             logged(sent.operation(&body, "/ops/0", NOW_MS));

@@ -1,27 +1,30 @@
 //! Headers, read strictly. In: those of a request. Out: the text of one; a refusal of each that asks for what the call does not do.
 
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::{HeaderMap, HeaderName, Method, header};
 use kvfleet_api::header as kv;
 
 use super::refuse;
 use crate::problem::Failure;
 
-/// Conditional and framing headers whose meaning this version does not honour: ignoring one would do something else than was asked.
-const REFUSED: &[(HeaderName, &str)] = &[
-    (header::IF_MODIFIED_SINCE, "records have no such time; use If-None-Match"),
-    (header::IF_UNMODIFIED_SINCE, "records have no such time; use If-Match"),
-    (header::IF_RANGE, "ranges are not served"),
-    (header::CONTENT_RANGE, "a value is written whole"),
-];
+/// Refuses the standard headers that a write cannot ignore without losing data.
+///
+/// No response has `Last-Modified` or a range, so date conditions and `If-Range` are otherwise ignored (RFC 9110, 13.1.3 to 13.1.5).
+pub(in crate::http) fn check_write(method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
+    if matches!(*method, Method::GET | Method::HEAD) {
+        return Ok(());
+    }
+    if headers.contains_key(header::IF_UNMODIFIED_SINCE) && !headers.contains_key(header::IF_MATCH) {
+        return Err(refuse::parameter("if-unmodified-since", "records have no such time; use If-Match"));
+    }
+    if headers.contains_key(header::CONTENT_RANGE) {
+        return Err(refuse::parameter("content-range", "a value is written whole"));
+    }
+    Ok(())
+}
 
 /// Refuses every header that asks for something this call does not do. `known` are the `KV-` headers that it obeys, and
 /// `Idempotency-Key` if it does.
 pub(in crate::http) fn check(headers: &HeaderMap, known: &[&str], conditions: &[HeaderName]) -> Result<(), Failure> {
-    for (name, detail) in REFUSED {
-        if headers.contains_key(name) {
-            return Err(refuse::parameter(name.as_str(), detail));
-        }
-    }
     for name in [&header::IF_MATCH, &header::IF_NONE_MATCH] {
         if headers.contains_key(name) && !conditions.contains(name) {
             return Err(refuse::parameter(name.as_str(), "this call takes no such condition"));

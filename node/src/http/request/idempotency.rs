@@ -4,10 +4,10 @@
 //! The draft has the key as a quoted string. Many clients send it without the quotes, so that is understood too, and both are the same key.
 
 use axum::http::{HeaderMap, HeaderName, Method, header};
-use kvfleet_api::header as kv;
+use kvfleet_api::{Code, header as kv};
 use ring::digest::{Context, SHA256};
 
-use super::{call::Call, headers, refuse};
+use super::{call::Call, canonical, headers, refuse};
 use crate::{problem::Failure, state::RequestId};
 
 /// The longest key, bytes.
@@ -42,20 +42,67 @@ fn unquoted(text: &str) -> Option<String> {
     }
 }
 
-impl Call {
-    /// By what this request is known when it is sent again; none without a key. `shows_record` says whether the answer has the record.
-    pub(in crate::http) fn request_id(&self, body: &[u8], shows_record: bool) -> Result<Option<RequestId>, Failure> {
-        let key = key(self.headers())?;
-        Ok(key.map(|key| RequestId {
-            key: number([key.as_bytes()]),
-            content: content(&self.head.method, self.head.uri.path(), self.head.uri.query(), self.headers(), body),
-            shows_record,
-        }))
+/// The meaning of a request body, which decides the differences that a retry may have.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::http) enum Payload<'m> {
+    /// JSON instructions of this media type. The spelling of `Content-Type` does not matter.
+    Command(&'m str),
+    /// A JSON value, which is stored with its `Content-Type`.
+    JsonValue,
+    /// Any other value: every byte counts.
+    Opaque,
+}
+
+impl Payload<'_> {
+    /// The body of a POST.
+    pub(in crate::http) const JSON: Self = Payload::Command("application/json");
+}
+
+/// The ids under which a request may be remembered; empty without a key. A new request is remembered under the first.
+///
+/// They differ in the content hash: one for each canonical form, and one for the request as it was sent, which release 5c8ae2d stores.
+#[derive(Debug)]
+pub(in crate::http) struct RequestIds(Vec<RequestId>);
+
+impl RequestIds {
+    /// Proposes the write under each id until one is not refused as a mismatch. Such a refusal changes nothing.
+    pub(in crate::http) async fn submit<W: Clone, T, F>(&self, write: W, propose: impl Fn(W, Option<RequestId>) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let others = self.0.split_last().map_or(&[][..], |(_, others)| others);
+        for id in others {
+            match propose(write.clone(), Some(*id)).await {
+                Err(Failure(problem)) if problem.code == Code::IdempotencyMismatch => {}
+                outcome => return outcome,
+            }
+        }
+        propose(write, self.0.last().copied()).await
     }
 }
 
-/// Of all that says what the request does. How it is acknowledged, how long its sender waits and which answer is preferred may differ.
-fn content(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, body: &[u8]) -> u128 {
+impl Call {
+    /// Computes the ids of this request. `shows_record` says whether the answer has the record.
+    pub(in crate::http) fn request_ids(&self, body: (&[u8], Payload<'_>), shows_record: bool) -> Result<RequestIds, Failure> {
+        let Some(key) = key(self.headers())? else {
+            return Ok(RequestIds(Vec::new()));
+        };
+        let (key, uri) = (number([key.as_bytes()]), &self.head.uri);
+        let contents = contents(&self.head.method, uri.path(), uri.query(), self.headers(), body).into_iter();
+        Ok(RequestIds(
+            contents
+                .map(|content| RequestId {
+                    key,
+                    content,
+                    shows_record,
+                })
+                .collect(),
+        ))
+    }
+}
+
+/// Hashes all that says what the request does. How it is acknowledged, how long its sender waits and which answer is preferred may differ.
+fn contents(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, (body, payload): (&[u8], Payload<'_>)) -> Vec<u128> {
     let mut said: Vec<(&str, &[u8])> = headers
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_bytes()))
@@ -66,10 +113,41 @@ fn content(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap
         .collect();
     said.sort_unstable();
     let members = query.unwrap_or_default().split('&').filter(|member| !member.starts_with("ack="));
-    let (members, count): (Vec<_>, _) = (members.map(str::as_bytes).collect(), said.len().to_be_bytes());
+    let mut members: Vec<&str> = members.collect();
+    let as_sent = content(method, path, &said, &members, body);
+
+    // The canonical query is that of the clients: `timestamp` comes last, and no query is one empty member.
+    members.retain(|member| !member.is_empty());
+    members.sort_unstable_by_key(|member| (member.starts_with("timestamp="), *member));
+    members.resize(members.len().max(1), "");
+    if let Payload::Command(media) = payload {
+        said.retain(|(name, _)| *name != header::CONTENT_TYPE);
+        said.insert(0, ("content-type", media.as_bytes()));
+    }
+    let forms = match payload {
+        Payload::Command(_) | Payload::JsonValue => canonical::forms(body),
+        Payload::Opaque => Vec::new(),
+    };
+    let bodies = forms.iter().map(String::as_bytes).chain(forms.is_empty().then_some(body));
+    let mut contents: Vec<u128> = bodies.map(|body| content(method, path, &said, &members, body)).collect();
+    // Any retry finds a canonical hash. If the hash as sent is one, it is the best to store: members of 5c8ae2d find it too.
+    match contents.iter().position(|content| *content == as_sent) {
+        Some(position) => contents.swap(0, position),
+        None => contents.push(as_sent),
+    }
+    contents
+}
+
+fn content(method: &Method, path: &str, headers: &[(&str, &[u8])], query: &[&str], body: &[u8]) -> u128 {
+    let count = headers.len().to_be_bytes();
     let parts = [method.as_str().as_bytes(), path.as_bytes(), count.as_slice()].into_iter();
-    let said = said.into_iter().flat_map(|(name, value)| [name.as_bytes(), value]);
-    number(parts.chain(said).chain(members).chain([body]))
+    let headers = headers.iter().flat_map(|(name, value)| [name.as_bytes(), *value]);
+    number(
+        parts
+            .chain(headers)
+            .chain(query.iter().map(|member| member.as_bytes()))
+            .chain([body]),
+    )
 }
 
 /// A number for which no other parts can be found.
@@ -114,13 +192,56 @@ mod tests {
         assert!(parsed(&"k".repeat(255)).is_some() && parsed(&"k".repeat(256)).is_none());
     }
 
+    /// The hash of 5c8ae2d is written out here: it is stored, and both releases must compute the same.
+    #[test]
+    fn the_hash_of_the_previous_release_is_found_and_usually_stored() {
+        let headers = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]
+            .into_iter()
+            .collect();
+        for (body, is_stored) in [
+            (r#"{"add":1,"min":0,"max":9,"ttl":"5000ms"}"#, true),
+            (r#"{"add": 1, "min": 0}"#, true),
+            (r#"{"op":"push","values":["é"],"end":"tail","ttl":"5000ms"}"#, true),
+            (r#"{"op":"push","ttl":"5000ms","values":["é"]}"#, true),
+            (
+                r#"{"atomic":true,"ops":[{"op":"add","key":"n","ttl":"5000ms","add":1,"if":{"exists":true}}]}"#,
+                true,
+            ),
+            (
+                r#"{"if":[{"key":"a","revision":1}],"then":[{"op":"put","key":"a","value":"1","kind":"json"}],"else":[]}"#,
+                true,
+            ),
+            (r#"{ "min": 0, "add": 1 }"#, false),
+        ] {
+            let count = 1_usize.to_be_bytes();
+            let released = number([
+                &b"POST"[..],
+                b"/a",
+                &count,
+                b"content-type",
+                b"application/json",
+                b"",
+                body.as_bytes(),
+            ]);
+            let contents = contents(&Method::POST, "/a", None, &headers, (body.as_bytes(), Payload::JSON));
+            assert!(contents.contains(&released), "{body}");
+            assert_eq!(contents[0] == released, is_stored, "{body}");
+        }
+    }
+
     #[test]
     fn only_what_the_request_does_counts() {
         let of = |path: &str, query: &str, headers: &[(&'static str, &'static str)], body: &str| {
             let pairs = headers
                 .iter()
                 .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-            content(&Method::POST, path, Some(query), &pairs.collect(), body.as_bytes())
+            contents(
+                &Method::POST,
+                path,
+                Some(query),
+                &pairs.collect(),
+                (body.as_bytes(), Payload::Opaque),
+            )[0]
         };
         let first = of("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b");
         assert_eq!(

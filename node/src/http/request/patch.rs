@@ -80,6 +80,8 @@ impl<'de: 'p, 'p> Deserialize<'de> for Step<'p> {
 pub(in crate::http) enum Unfit {
     /// There is nothing at this path, or nothing that can hold what it names.
     Path(String),
+    /// The path fits no document: it is no JSON pointer, is too long, or lies inside the value that is moved.
+    Malformed(String),
     /// A test does not hold.
     Test(String),
     /// It goes deeper than [`DEPTH`].
@@ -217,7 +219,7 @@ impl<'p> Step<'p> {
             Step::Move { from, path } if from == path => root.at(path, budget).map(drop),
             Step::Move { from, path } => {
                 if path.strip_prefix(from.as_str()).is_some_and(|rest| rest.starts_with('/')) {
-                    return Err(Unfit::Path(path.clone()));
+                    return Err(Unfit::Malformed(path.clone()));
                 }
                 let moved = root.remove(from, budget)?;
                 if moved.height(budget)? + path.matches('/').count() > DEPTH {
@@ -312,7 +314,7 @@ impl<'a> Node<'a> {
     fn at(&mut self, path: &str, budget: &mut Budget) -> Result<&mut Node<'a>, Unfit> {
         let unfit = || Unfit::Path(path.to_owned());
         let mut node = self;
-        for name in names(path).ok_or_else(unfit)? {
+        for name in names(path).ok_or_else(|| Unfit::Malformed(path.to_owned()))? {
             node.open(budget)?;
             node = match node {
                 Node::Object(members) => members.get_mut(name.as_str()),
@@ -328,7 +330,7 @@ impl<'a> Node<'a> {
     /// What holds the last part of a path, and that part.
     fn holder(&mut self, path: &str, budget: &mut Budget) -> Result<(&mut Node<'a>, String), Unfit> {
         let parts = path.rsplit_once('/').zip(names(path).and_then(|mut names| names.pop()));
-        let ((before, _), name) = parts.ok_or_else(|| Unfit::Path(path.to_owned()))?;
+        let ((before, _), name) = parts.ok_or_else(|| Unfit::Malformed(path.to_owned()))?;
         let holder = self.at(before, budget)?;
         holder.open(budget)?;
         Ok((holder, name))
@@ -571,8 +573,8 @@ mod tests {
             (r#"[{"op":"remove","path":"/a/2"}]"#, Unfit::Path("/a/2".to_owned())),
             (r#"[{"op":"add","path":"/a/03","value":0}]"#, Unfit::Path("/a/03".to_owned())),
             (r#"[{"op":"add","path":"/x/y","value":0}]"#, Unfit::Path("/x".to_owned())),
-            (r#"[{"op":"replace","path":"a","value":0}]"#, Unfit::Path("a".to_owned())),
-            (r#"[{"op":"move","from":"/b","path":"/b/c"}]"#, Unfit::Path("/b/c".to_owned())),
+            (r#"[{"op":"replace","path":"a","value":0}]"#, Unfit::Malformed("a".to_owned())),
+            (r#"[{"op":"move","from":"/b","path":"/b/c"}]"#, Unfit::Malformed("/b/c".to_owned())),
         ] {
             assert_eq!(stepped(value, steps), Err(wanted), "{steps}");
         }
@@ -587,7 +589,7 @@ mod tests {
         assert_eq!(patch.apply("{}"), Err(Unfit::Deep));
         let path = "/a".repeat(DEPTH + 1);
         let steps = format!(r#"[{{"op":"remove","path":"{path}"}}]"#);
-        assert_eq!(stepped("{}", &steps), Err(Unfit::Path(path)));
+        assert_eq!(stepped("{}", &steps), Err(Unfit::Malformed(path)));
     }
 
     #[test]

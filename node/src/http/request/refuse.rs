@@ -18,11 +18,3 @@ pub(in crate::http) fn pointed(code: Code, name: &str, detail: impl AsRef<str>) 
 pub(in crate::http) fn above(name: &str, ceiling: u64) -> Failure {
     parameter(name, format!("it may be from 1 to {ceiling}")).limit(ceiling)
 }
-
-/// A request whose head is too large. One code, two statuses: HTTP tells the target from the headers.
-pub(in crate::http) fn too_large(what: &str, limit: usize, status: u16) -> Failure {
-    let detail = format!("{what} may have at most {limit} bytes");
-    let Failure(mut problem) = Failure::new(Code::RequestTooLarge, detail).limit(limit as u64);
-    problem.status = status;
-    Failure(problem)
-}

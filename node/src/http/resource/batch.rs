@@ -19,13 +19,15 @@ use crate::{
         request::{
             body::Received,
             call::Call,
-            headers, kind,
+            headers,
+            idempotency::Payload,
+            kind,
             operations::{List, Sent, SentCheck},
         },
     },
     json,
     problem::Failure,
-    state::{Answer, Check, Done, Operation, Otherwise, Part, Refusal, Write},
+    state::{Answer, Check, Done, Operation, Otherwise, Part, Refusal, RequestId, Write},
 };
 
 /// What the JSON of a batch may have beside twice its values: keys, names, metadata. Twice, because text is escaped and bytes are base64.
@@ -163,9 +165,10 @@ async fn write(
     let (operations, todo): (Vec<_>, Vec<_>) = asked.operations.into_iter().unzip();
     let (otherwise, other): (Vec<_>, Vec<_>) = asked.otherwise.unwrap_or_default().into_iter().unzip();
     check_size(limits, asked.checks.len() + todo.len().max(other.len()), todo.iter().chain(&other))?;
+    let ids = call.request_ids((&value, Payload::JSON), false)?;
     let write = Write {
         tenant: admission.tenant().id,
-        request: call.request_id(&value, false)?.map(Box::new),
+        request: None,
         checks: asked.checks,
         operations: todo,
         otherwise: has_other.then_some(Otherwise { operations: other }),
@@ -174,7 +177,12 @@ async fn write(
     };
     // The client's upload took its own time; what it waits for now is the answer.
     let deadline = call.deadline()?;
-    let outcome = call.port.app.write(&admission, write, deadline).await?;
+    let app = &call.port.app;
+    let propose = |write, request: Option<RequestId>| {
+        let request = request.map(Box::new);
+        app.write(&admission, Write { request, ..write }, deadline)
+    };
+    let outcome = ids.submit(write, propose).await?;
     if let app::Outcome::Done { answers, .. } = &outcome {
         let revisions = answers.iter().flatten().filter_map(|done| done.revision());
         call.port.app.acknowledge(ack, revisions.max(), deadline).await?;

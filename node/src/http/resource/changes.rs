@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::scan::{MOST_BYTES, MOST_ITEMS, bounded};
 use crate::{
+    accept,
     app::{App, Feed, Handed, Since},
     history::Limits,
     http::{
@@ -21,8 +22,7 @@ use crate::{
             body,
             change::{self, Form},
         },
-        request::{call::Call, expiry, headers, kind, query::Query, refuse},
-        time,
+        request::{call::Call, expiry, headers, query::Query, refuse, timestamp},
     },
     problem::Failure,
     shares::Share,
@@ -113,19 +113,12 @@ async fn text(app: &App, feed: &Feed, form: Form, handed: Handed) -> Result<(Vec
 }
 
 fn form_of(call: &Call) -> Form {
-    let accepted = call
-        .headers()
-        .get_all(header::ACCEPT)
-        .iter()
-        .filter_map(|value| value.to_str().ok());
-    let ranges = accepted.flat_map(|value| value.split(',')).map(kind::media_type);
-    let known = |range: String| match range.as_str() {
-        stream::LINES => Some(Form::Lines),
-        stream::EVENTS => Some(Form::Events),
-        "application/json" | "*/*" => Some(Form::Json),
-        _ => None,
-    };
-    ranges.filter_map(known).next().unwrap_or(Form::Json)
+    let offers = [
+        ("application/json", Form::Json),
+        (stream::LINES, Form::Lines),
+        (stream::EVENTS, Form::Events),
+    ];
+    accept::choose(call.headers(), &offers).unwrap_or(Form::Json)
 }
 
 /// How far a browser had come when its connection broke.
@@ -148,10 +141,7 @@ fn since(call: &Call, query: &mut Query, form: Form) -> Result<Since, Failure> {
     }
     Ok(match (revision, moment) {
         (Some(revision), _) => Since::Revision(revision),
-        (None, Some(text)) => {
-            let detail = "write a moment in RFC 3339 (2030-01-31T12:00:00Z) or in Unix milliseconds";
-            Since::Time(time::from_text(&text).ok_or_else(|| refuse::parameter("since_time", detail))?)
-        }
+        (None, Some(text)) => Since::Time(timestamp::parse(&text).map_err(|detail| refuse::parameter("since_time", detail))?),
         (None, None) => Since::Now,
     })
 }

@@ -12,7 +12,9 @@ use crate::{
     http::request::{
         body::Received,
         call::Call,
-        headers, key, kind,
+        headers,
+        idempotency::Payload,
+        key, kind,
         operations::{self, Sent},
         prefer::Returned,
         refuse, timestamp,
@@ -53,8 +55,10 @@ pub(in crate::http) async fn create(call: &mut Call, tenant: String) -> Result<R
     let place = (admission.tenant().name.clone(), operation.key().to_owned());
     let deadline = call.deadline()?;
     let shows_record = Returned::preferred(call.headers()) == Some(Returned::Representation);
-    let request = call.request_id(&body, shows_record)?;
-    let done = match call.port.app.once(&admission, (operation, request), deadline).await? {
+    let ids = call.request_ids((&body, Payload::JSON), shows_record)?;
+    let app = &call.port.app;
+    let once = |operation, request| app.once(&admission, (operation, request), deadline);
+    let done = match ids.submit(operation, once).await? {
         Err(Refusal::PreconditionFailed { current }) => return Err(key_exists(current)),
         answer => answer.map_err(refused)?,
     };

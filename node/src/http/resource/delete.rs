@@ -21,13 +21,14 @@ pub(in crate::http) async fn delete(call: &mut Call, tenant: String, in_path: Op
     let ack = call.ack(&mut query)?;
     query.finish()?;
     headers::check(call.headers(), &[kv::IF_REVISION], &[header::IF_MATCH])?;
-    let condition = condition::of_write(call.headers())?;
+    let conditions = condition::of_write(call.headers())?;
     let deadline = call.deadline()?;
     call.upload.none().await?;
 
     let action = Action::new(&tenant, Verb::Delete, Keys::One(&key), 0);
     let admission = call.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &[])?;
+    let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
     let delete = Operation::Delete(Delete { key, condition }).said_at(said);
     let deletion = call.port.app.delete(&admission, delete, deadline).await?;
     call.port.app.acknowledge(ack, deletion.revision, deadline).await?;

@@ -12,7 +12,9 @@ use crate::{
     http::request::{
         body::Received,
         call::Call,
-        condition, expiry, headers, key,
+        condition, expiry, headers,
+        idempotency::Payload,
+        key,
         kind::{self, Declared, media_type},
         metadata,
         patch::{Patch, Unfit},
@@ -37,7 +39,7 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
         &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA, kv::IDEMPOTENCY_KEY],
         &[header::IF_MATCH],
     )?;
-    let condition = condition::of_write(call.headers())?;
+    let conditions = condition::of_write(call.headers())?;
     let declared = Declared::of(call.headers())?;
     let metadata = metadata::of_write(call.headers())?;
     let deadline = call.deadline()?;
@@ -45,6 +47,7 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
     let action = Action::new(&tenant, Verb::Put, Keys::One(&key), call.upload.announced());
     let admission = call.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &metadata)?;
+    let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
     let limit = admission.tenant().config.limits.max_value_size;
     let memory = call.port.app.memory(&admission);
     let Received { value, share } = call.upload.read(limit, Some(memory), || value_too_large(limit)).await?;
@@ -55,7 +58,13 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
         _ => value,
     };
     let preferred = Returned::preferred(call.headers());
-    let request = call.request_id(&value, preferred != Some(Returned::Minimal))?;
+    let payload = match media.as_str() {
+        "application/merge-patch+json" | "application/json-patch+json" => Payload::Command(&media),
+        _ if declared.kind == Kind::Json => Payload::JsonValue,
+        _ => Payload::Opaque,
+    };
+    let ids = call.request_ids((&value, payload), preferred != Some(Returned::Minimal))?;
+    let app = &call.port.app;
     let steps = match media.as_str() {
         "application/merge-patch+json" => Some(Patch::Merge(json::parse(&value)?)),
         "application/json-patch+json" => Some(Patch::Steps(json::parse(&value)?)),
@@ -75,7 +84,7 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
             condition,
             said,
             sent,
-            request,
+            request: None,
         };
         let change = |text: &str| {
             let patched = steps.apply(text).map_err(unfit)?;
@@ -89,7 +98,8 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
             }
         };
         let caller = (&principal, &admission);
-        Box::pin(call.port.app.patch(caller, &key, beside, change, deadline)).await?
+        let patch = |beside, request| app.patch(caller, &key, Beside { request, ..beside }, &change, deadline);
+        Box::pin(ids.submit(beside, patch)).await?
     } else {
         let by_name = call.headers().contains_key(kv::KIND);
         let named = by_name || !media.is_empty();
@@ -124,8 +134,8 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
             ttl,
             condition,
         });
-        let answer = call.port.app.once(&admission, (update.said_at(said), request), deadline).await?;
-        answer.map_err(refused)?
+        let once = |update, request| app.once(&admission, (update, request), deadline);
+        ids.submit(update.said_at(said), once).await?.map_err(refused)?
     };
     call.port.app.acknowledge(ack, done.revision(), deadline).await?;
     drop(share);
@@ -134,13 +144,19 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
 }
 
 fn unfit(unfit: Unfit) -> Failure {
-    let refuse = |path: String, detail: &str| {
+    let pointed = |code: Code, path: String, detail: &str| {
         let named = if path.is_empty() { "the value" } else { &path };
-        refuse::pointed(Code::UnsupportedPatch, &path, format!("{named} {detail}; nothing was changed"))
+        Failure::new(code, format!("{named} {detail}; nothing was changed")).pointer(&path)
     };
+    let refuse = |path: String, detail: &str| pointed(Code::UnsupportedPatch, path, detail);
     match unfit {
-        Unfit::Path(path) => refuse(path, "is not there, or cannot hold what the patch puts there"),
-        Unfit::Test(path) => refuse(path, "is not what the patch expects"),
+        // RFC 5789, 2.2: the patch is well formed, and conflicts with the state of the record.
+        Unfit::Path(path) => pointed(Code::Conflict, path, "is not there, or cannot hold what the patch puts there"),
+        Unfit::Test(path) => pointed(Code::Conflict, path, "is not what the patch expects"),
+        Unfit::Malformed(path) => refuse(
+            path,
+            "is not a valid path: it begins with a slash, has at most 128 parts, and does not lie inside the value that is moved",
+        ),
         Unfit::Deep => refuse(String::new(), "is patched at most 128 levels deep"),
         Unfit::Large => refuse(
             String::new(),

@@ -11,11 +11,17 @@ use crate::{
     app::{Action, Admission, Keys, Verb, check_sizes, refused},
     http::{
         reply::headers::etag,
-        request::{body::Received, call::Call, condition, headers, key, kind, timestamp},
+        request::{
+            body::Received,
+            call::Call,
+            condition, headers,
+            idempotency::{Payload, RequestIds},
+            key, kind, timestamp,
+        },
     },
     json,
     problem::Failure,
-    state::{Condition, Done, Operation, RequestId},
+    state::{Condition, Done, Operation},
 };
 
 /// A request that was let in, with its body.
@@ -25,7 +31,7 @@ pub(super) struct Posted {
     pub(super) body: Received,
     said: Option<u64>,
     ack: Ack,
-    request: Option<RequestId>,
+    ids: RequestIds,
     admission: Admission,
 }
 
@@ -45,17 +51,18 @@ impl Posted {
         query.finish()?;
         headers::check(call.headers(), &[kv::IF_REVISION, kv::IDEMPOTENCY_KEY], &[header::IF_MATCH])?;
         kind::check_json(call.headers())?;
-        let condition = condition::of_write(call.headers())?;
+        let conditions = condition::of_write(call.headers())?;
         let deadline = call.deadline()?;
         let action = Action::new(tenant, Verb::Put, Keys::One(&key), call.upload.announced());
         let admission = call.port.app.admit(&principal, action, deadline).await?;
         check_sizes(admission.tenant(), &key, &[])?;
+        let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
         let (most, too_long) = limit(&admission.tenant().config.limits);
         let memory = call.port.app.memory(&admission);
         let mut body = call.upload.read(most, Some(memory), || too_long).await?;
         body.value = json::to_utf8(body.value)?;
         Ok(Posted {
-            request: call.request_id(&body.value, false)?,
+            ids: call.request_ids((&body.value, Payload::JSON), false)?,
             key,
             condition,
             body,
@@ -69,8 +76,9 @@ impl Posted {
     pub(super) async fn carry_out(&self, call: &mut Call, operation: Operation) -> Result<Done, Failure> {
         // The client's upload took its own time; what it waits for now is the answer.
         let deadline = call.deadline()?;
-        let operation = (operation.said_at(self.said), self.request);
-        let done = call.port.app.once(&self.admission, operation, deadline).await?.map_err(refused)?;
+        let app = &call.port.app;
+        let once = |operation, request| app.once(&self.admission, (operation, request), deadline);
+        let done = self.ids.submit(operation.said_at(self.said), once).await?.map_err(refused)?;
         call.port.app.acknowledge(self.ack, done.revision(), deadline).await?;
         Ok(done)
     }

@@ -36,7 +36,7 @@ pub(in crate::http) async fn put(call: &mut Call, tenant: String, in_path: Optio
         &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA],
         &[header::IF_MATCH, header::IF_NONE_MATCH],
     )?;
-    let condition = condition::of_write(call.headers())?;
+    let conditions = condition::of_write(call.headers())?;
     let declared = Declared::of(call.headers())?;
     let metadata = metadata::of_write(call.headers())?;
     let deadline = call.deadline()?;
@@ -45,6 +45,7 @@ pub(in crate::http) async fn put(call: &mut Call, tenant: String, in_path: Optio
     let admission = call.port.app.admit(&principal, action, deadline).await?;
     let tenant = admission.tenant();
     check_sizes(tenant, &key, &metadata)?;
+    let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
     let limit = match declared.kind {
         Kind::List => list_text_limit(&tenant.config.limits),
         _ => tenant.config.limits.max_value_size,

@@ -1,8 +1,10 @@
 //! `GET /api/v1/docs/swagger/index.html`: the calls of this port in a browser, to read and to try. In: the name of a file of Swagger UI. Out: the
 //! file, as it is in the program. Open to any caller, like a manual. Absent: what the calls are (`openapi`); a browser reads that document.
 //!
-//! `build.rs` extracts the script, the style sheet and the licence from the `utoipa-swagger-ui-vendored` crate. The first two are stored and
-//! served gzip-compressed.
+//! `build.rs` extracts the script, the style sheet and the licence from the `utoipa-swagger-ui-vendored` crate. The first two are stored
+//! gzip-compressed, and decompressed once if a client does not accept gzip.
+
+use std::{io::Read, sync::OnceLock};
 
 use axum::{
     http::{HeaderValue, StatusCode, header},
@@ -11,7 +13,10 @@ use axum::{
 use kvfleet_api::Code;
 
 use crate::{
-    http::{reply::body, request::call::Call},
+    http::{
+        reply::body,
+        request::{call::Call, coding::Coding},
+    },
     problem::Failure,
 };
 
@@ -24,16 +29,30 @@ struct File {
     content_type: &'static str,
     bytes: &'static [u8],
     compressed: bool,
+    decompressed: &'static OnceLock<Option<Vec<u8>>>,
+}
+
+impl File {
+    fn decompressed(&self) -> Option<&'static [u8]> {
+        let decompress = || {
+            let mut plain = Vec::new();
+            flate2::read::GzDecoder::new(self.bytes).read_to_end(&mut plain).ok()?;
+            Some(plain)
+        };
+        self.decompressed.get_or_init(decompress).as_deref()
+    }
 }
 
 macro_rules! file {
-    ($content_type:literal, $path:expr, $compressed:literal) => {
+    ($content_type:literal, $path:expr, $compressed:literal) => {{
+        static DECOMPRESSED: OnceLock<Option<Vec<u8>>> = OnceLock::new();
         File {
             content_type: $content_type,
             bytes: include_bytes!($path),
             compressed: $compressed,
+            decompressed: &DECOMPRESSED,
         }
-    };
+    }};
 }
 
 macro_rules! extracted {
@@ -71,7 +90,9 @@ pub(in crate::http) fn read(call: &Call, path: &str) -> Result<Response, Failure
         let detail = "there is no such page; the calls are at /api/v1/docs/swagger/index.html, each error at /api/v1/docs/errors/<code>";
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
-    let mut response = body::typed(file.content_type, file.bytes.into());
+    let needs_decoding = file.compressed && !Coding::accepts_gzip(call.headers());
+    let plain = needs_decoding.then(|| file.decompressed()).flatten();
+    let mut response = body::typed(file.content_type, plain.unwrap_or(file.bytes).into());
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CACHE_CONTROL, "public, max-age=3600"),
@@ -81,7 +102,7 @@ pub(in crate::http) fn read(call: &Call, path: &str) -> Result<Response, Failure
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    if file.compressed {
+    if file.compressed && plain.is_none() {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     Ok(response)

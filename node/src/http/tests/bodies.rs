@@ -156,7 +156,7 @@ async fn an_answer_is_compressed_for_who_accepts_it() {
     let get = client.call("GET", "keys/text", &accepts, "").await;
     assert_eq!(
         (get.header("content-encoding"), get.header("vary")),
-        (Some("gzip"), Some("accept-encoding"))
+        (Some("gzip"), Some("accept, accept-encoding"))
     );
     let mut plain = String::new();
     flate2::read::GzDecoder::new(&get.body[..]).read_to_string(&mut plain).unwrap();
@@ -176,7 +176,7 @@ async fn an_answer_is_compressed_for_who_accepts_it() {
     let picture = client.call("GET", "keys/picture", &accepts, "").await;
     assert_eq!((picture.header("content-encoding"), picture.body.len()), (None, text.len()));
     let plain = client.get("text").await;
-    assert!((plain.header("content-encoding"), plain.header("vary")) == (None, None) && plain.body == text);
+    assert!(plain.header("content-encoding").is_none() && plain.body == text);
     let document = client.call("GET", "/api/v1/openapi.json", &[("accept-encoding", "zstd")], "").await;
     assert_eq!(document.header("content-encoding"), Some("zstd"));
     drop((get, page, picture, plain));

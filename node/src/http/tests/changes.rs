@@ -55,7 +55,7 @@ async fn a_json_value_is_patched_where_the_patch_says() {
     assert_eq!(get.body, r#"{"n":1.000000000000000000001,"state":"paid","tags":["a"]}"#);
     assert_eq!(get.header("content-type"), Some("application/json"));
     let unfit = client.call("PATCH", "keys/o", &steps, r#"[{"op":"remove","path":"/none"}]"#).await;
-    assert_eq!(unfit.refused(), (415, Code::UnsupportedPatch));
+    assert_eq!(unfit.refused(), (409, Code::Conflict));
     assert_eq!(unfit.problem().pointer.as_deref(), Some("/none"));
     let kind = [steps[0], ("kv-kind", "string")];
     assert_eq!(
@@ -179,4 +179,37 @@ async fn a_counter_counts_every_call() {
         (half.refused(), half.problem().pointer.as_deref()),
         ((400, Code::InvalidBody), Some("/add"))
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_json_patch_that_does_not_fit_the_record_is_a_conflict() {
+    let client = Client::levelled().await;
+    let document = r#"{"a":{"b":1},"list":[1]}"#;
+    client.call("PUT", "keys/o", &[JSON], document).await;
+    let (conflict, malformed) = ((409, Code::Conflict), (415, Code::UnsupportedPatch));
+    for (step, expected) in [
+        (json!({"op": "test", "path": "/a/b", "value": 2}), conflict),
+        (json!({"op": "test", "path": "/none", "value": 2}), conflict),
+        (json!({"op": "replace", "path": "/none", "value": 2}), conflict),
+        (json!({"op": "add", "path": "/none/x", "value": 2}), conflict),
+        (json!({"op": "add", "path": "/list/5", "value": 2}), conflict),
+        (json!({"op": "copy", "from": "/none", "path": "/x"}), conflict),
+        (json!({"op": "move", "from": "/none", "path": "/x"}), conflict),
+        // These fit no document, so reading the record again would not help.
+        (json!({"op": "remove", "path": "a"}), malformed),
+        (json!({"op": "move", "from": "/a", "path": "/a/b"}), malformed),
+    ] {
+        let patch = json!([{"op": "add", "path": "/first", "value": 1}, step]).to_string();
+        let headers = [("content-type", "application/json-patch+json")];
+        assert_eq!(client.call("PATCH", "keys/o", &headers, patch).await.refused(), expected, "{step}");
+    }
+    assert_eq!(client.get("o").await.body, document);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_patch_with_plain_json_replaces_the_document() {
+    let client = Client::levelled().await;
+    client.call("PUT", "keys/o", &[JSON], r#"{"name":"ann","age":3}"#).await;
+    assert_eq!(client.call("PATCH", "keys/o", &[JSON], r#"{"age":4}"#).await.status, 200);
+    assert_eq!(client.get("o").await.body, r#"{"age":4}"#);
 }

@@ -142,3 +142,81 @@ async fn other_calls_refuse_the_header() {
     }
     assert_eq!(client.get("n").await.refused(), (404, Code::KeyNotFound));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_may_be_serialized_differently() {
+    let client = Client::levelled().await;
+    client.call("PUT", "keys/doc", &[JSON], "{}").await;
+    let (json, merge, steps) = (JSON.1, "application/merge-patch+json", "application/json-patch+json");
+    let counter = [
+        r#"{"add": 1, "max": 9}"#,
+        r#"{"max":9,"add":1}"#,
+        r#"{"add":1,"max":9}"#,
+        "{\n  \"max\": 9,\n  \"\\u0061dd\": 1\n}\n",
+    ];
+    let batch = [
+        r#"{"atomic":true,"ops":[{"op":"put","key":"é/","value":{"b":1,"a":[{"y":1,"x":2}]}}]}"#,
+        r#"{"ops":[{"value":{"a":[{"x":2,"y":1}],"b":1},"key":"\u00e9\/","op":"put"}],"atomic":true}"#,
+    ];
+    let calls: [(&str, &str, &str, &[&str]); 8] = [
+        ("POST", "counters/n", json, &counter),
+        ("POST", "counters/m", json, &[counter[1], counter[0]]),
+        ("POST", "batch", json, &batch),
+        ("POST", "keys", json, &[r#"{"key":"a","value":1}"#, r#"{"value":1,"key":"a"}"#]),
+        (
+            "POST",
+            "lists/l",
+            json,
+            &[r#"{"op":"push","values":["a"]}"#, r#"{"values":["a"],"op":"push"}"#],
+        ),
+        ("PATCH", "keys/doc", json, &[r#"{"a":0,"b":0}"#, r#"{"b":0,"a":0}"#]),
+        ("PATCH", "keys/doc", merge, &[r#"{"a":1,"b":2}"#, r#"{"b":2,"a":1}"#]),
+        (
+            "PATCH",
+            "keys/doc",
+            steps,
+            &[r#"[{"op": "remove", "path": "/a"}]"#, r#"[{"path":"/a","op":"remove"}]"#],
+        ),
+    ];
+    for (number, (method, path, media, bodies)) in calls.into_iter().enumerate() {
+        let key = number.to_string();
+        let headers = [("content-type", media), ("idempotency-key", &key)];
+        let first = client.call(method, path, &headers, bodies[0].to_owned()).await;
+        assert!(first.status.is_success(), "{path}: {:?}", first.body);
+        for body in bodies {
+            let again = client.call(method, path, &headers, (*body).to_owned()).await;
+            assert_eq!(told(&again), told(&first), "{path} {body}");
+        }
+    }
+    let charset = [("content-type", "application/json; charset=utf-8"), ("idempotency-key", "0")];
+    assert_eq!(client.call("POST", "counters/n?ack=all", &charset, counter[0]).await.status, 200);
+    assert_eq!(client.get("n").await.body, "1");
+
+    let key = [("idempotency-key", "query")];
+    let first = client.call("PATCH", "keys?key=doc&ttl=1h", &key, "").await;
+    assert_eq!(told(&client.call("PATCH", "keys?ttl=1h&key=doc", &key, "").await), told(&first));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_different_request_with_the_same_key_is_refused() {
+    let client = Client::levelled().await;
+    client.call("PUT", "keys/doc", &[JSON], "{}").await;
+    client.call("PUT", "keys/text", &[("content-type", "text/plain")], "").await;
+    for (number, (path, media, first, second)) in [
+        ("keys/doc", JSON.1, "[1,2]", "[2,1]"),
+        ("keys/doc", JSON.1, r#"{"a":1,"b":2}"#, r#"{"a":2,"b":1}"#),
+        ("keys/doc", JSON.1, "[10000000000000000000001]", "[10000000000000000000002]"),
+        ("keys/doc", JSON.1, r#"["a b"]"#, r#"["ab"]"#),
+        ("keys/text", "text/plain", r#"{"a":1,"b":2}"#, r#"{"b":2,"a":1}"#),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let key = number.to_string();
+        let headers = [("content-type", media), ("idempotency-key", &key)];
+        assert_eq!(client.call("PATCH", path, &headers, first).await.status, 200);
+        let refused = client.call("PATCH", path, &headers, second).await;
+        assert_eq!(refused.refused(), (422, Code::IdempotencyMismatch), "{second}");
+        assert!(refused.problem().detail.contains("would apply it twice"));
+    }
+}

@@ -11,16 +11,20 @@ use tokio::{
 use super::*;
 use crate::{connections::Roster, http::serve};
 
-struct Served {
-    client: Client,
+pub(super) struct Served {
+    pub(super) client: Client,
     server: crate::http::Server,
     address: std::net::SocketAddr,
 }
 
 impl Served {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         // A value may have 1 MiB.
-        let client = Client::new().await;
+        Self::of(Client::new().await).await
+    }
+
+    /// Serves the port of this client.
+    pub(super) async fn of(client: Client) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let port = Arc::clone(&client.port);
@@ -28,12 +32,12 @@ impl Served {
         Served { client, server, address }
     }
 
-    async fn connect(&self) -> TcpStream {
+    pub(super) async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address).await.unwrap()
     }
 
     /// Sends a request's head.
-    async fn head(&self, stream: &mut TcpStream, method: &str, key: &str, headers: &str) {
+    pub(super) async fn head(&self, stream: &mut TcpStream, method: &str, key: &str, headers: &str) {
         let token = &self.client.token;
         let head =
             format!("{method} /api/v1/tenants/acme/keys/{key} HTTP/1.1\r\nhost: t\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
@@ -41,7 +45,7 @@ impl Served {
     }
 
     /// A new connection on which a request has begun.
-    async fn begin(&self, method: &str, key: &str, headers: &str) -> TcpStream {
+    pub(super) async fn begin(&self, method: &str, key: &str, headers: &str) -> TcpStream {
         let mut stream = self.connect().await;
         self.head(&mut stream, method, key, headers).await;
         stream
@@ -49,14 +53,14 @@ impl Served {
 }
 
 /// What comes until the connection ends.
-async fn rest(stream: &mut TcpStream) -> String {
+pub(super) async fn rest(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     timeout(LIMIT, stream.read_to_end(&mut all)).await.unwrap().unwrap();
     String::from_utf8_lossy(&all).into_owned()
 }
 
 /// One answer whose body has a `content-length`, or none.
-async fn answer(stream: &mut TcpStream) -> String {
+pub(super) async fn answer(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     timeout(LIMIT, async {
         loop {

@@ -11,7 +11,7 @@ use http_body_util::BodyExt;
 use kvfleet_api::{Code, error::Outcome};
 use tokio::{net::TcpListener, time::timeout};
 
-use super::{Client, LIMIT, Port, Relay, Requests};
+use super::{Client, LIMIT, Port, Relay, Requests, protocol, representations, server::Served};
 use crate::{
     auth::tests::CLUSTER,
     connections::Roster,
@@ -263,4 +263,22 @@ async fn requests_end_when_their_member_falls_silent() {
     let answer = timeout(LIMIT, shards.through.put("a", "1")).await.unwrap();
     assert_eq!(answer.problem().outcome, Some(Outcome::Unknown));
     assert!(timeout(LIMIT, feed.collect()).await.unwrap().is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn relayed_requests_follow_the_same_http_rules() {
+    let shards = Shards::start().await;
+    let served = Served::of(shards.through.clone()).await;
+    Box::pin(protocol::check_host(&served)).await;
+    Box::pin(protocol::check_header_limit(&served)).await;
+    Box::pin(protocol::check_get_with_body(&served)).await;
+    Box::pin(protocol::check_head_of_empty_value(&served)).await;
+    Box::pin(representations::check_many_metadata_entries(&served)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_relayed_upload_receives_its_refusal() {
+    let shards = Shards::start().await;
+    let revoked = shards.near.claiming(|claims| (claims.shard, claims.r#gen) = (1, claims.r#gen - 1));
+    protocol::check_slow_refused_upload(&Served::of(revoked).await, "").await;
 }

@@ -142,3 +142,43 @@ async fn a_deleted_tenant_leaves_no_tombstones() {
     };
     tokio::time::timeout(LIMIT, gone).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
+    let client = Client::levelled().await;
+    let before = state(&client).await;
+    let json_body = &[("content-type", "application/json")];
+    for seconds in ["1798000000", "946684800", "1798000000.25"] {
+        for (method, path, headers, body) in [
+            ("PUT", "keys/a?timestamp=T", json_body, "1"),
+            ("PATCH", "keys/a?timestamp=T", json_body, "1"),
+            ("DELETE", "keys/a?timestamp=T", json_body, ""),
+            ("POST", "keys?timestamp=T", json_body, r#"{"key":"a","value":1}"#),
+            ("POST", "keys", json_body, r#"{"key":"a","value":1,"timestamp":T}"#),
+            ("POST", "counters/a?timestamp=T", json_body, r#"{"add":1}"#),
+            ("POST", "lists/a?timestamp=T", json_body, r#"{"op":"pop"}"#),
+            ("POST", "batch", json_body, r#"{"ops":[{"op":"delete","key":"a","timestamp":"T"}]}"#),
+            ("POST", "txn", json_body, r#"{"else":[{"op":"delete","key":"a","timestamp":T}]}"#),
+            ("POST", "import", &[LINES[0]], r#"{"key":"a","value":1,"timestamp":T}"#),
+            ("GET", "changes?timeout=0s&since_time=T", json_body, ""),
+        ] {
+            let (path, body) = (path.replace('T', seconds), body.replace('T', seconds));
+            let answer = client.call(method, &path, headers, body.clone()).await;
+            assert_eq!(answer.status, 400, "{method} {path} {body}");
+            let detail = answer.problem().detail;
+            assert!(detail.contains("Unix milliseconds, not seconds"), "{method} {path}: {detail}");
+        }
+    }
+    assert_eq!(state(&client).await, before);
+}
+
+/// A release accepted Unix seconds, so stored records may have a timestamp in January 1970.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_with_a_timestamp_of_1970_is_imported() {
+    let client = Client::levelled().await;
+    assert_eq!(client.ask("PUT keys/a?timestamp=1970-01-21T19:26:40Z").await.status, 201);
+    let (exported, other) = (client.ask("GET export").await.body, client.other().await);
+    assert_eq!(other.call("POST", "import", LINES, exported).await.json()["imported"], 1);
+    let stale = other.ask("PUT keys/a?timestamp=1").await.problem();
+    assert_eq!(stale.current_timestamp, Some(1_798_000_000));
+}

@@ -4,6 +4,7 @@
 mod flusher;
 mod reclaimer;
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests;
 
 use std::{

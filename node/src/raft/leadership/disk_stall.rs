@@ -7,7 +7,8 @@ use std::{
 
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::raft::{core::Core, engine::state_machine::progress::Progress};
+use crate::raft::core::Core;
+use crate::raft::engine::state_machine::progress::Progress;
 
 /// Stall from which a member should neither lead nor get requests, if another member's disk works.
 pub(crate) const SLOW: Duration = Duration::from_millis(1_500);

@@ -6,11 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::storage::{
-    budget::VolumeBudget,
-    engine::Engine,
-    keyspace::{Keyspace, MEMTABLE_BYTES},
-};
+use crate::storage::budget::VolumeBudget;
+use crate::storage::engine::Engine;
+use crate::storage::keyspace::{Keyspace, MEMTABLE_BYTES};
 
 /// Above this write rate, bytes per second, the engine's own flushes are frequent enough for a large volume.
 const BUSY_BYTES_PER_SECOND: f64 = 1_000_000.0;

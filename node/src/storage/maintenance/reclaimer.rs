@@ -5,12 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::storage::{
-    engine::Engine,
-    keyspace::{Keyspace, PerKeyspace},
-    reclaim::{Limits, Reclaim},
-    tree_usage::TreeUsage,
-};
+use crate::storage::engine::Engine;
+use crate::storage::keyspace::{Keyspace, PerKeyspace};
+use crate::storage::reclaim::{Limits, Reclaim};
+use crate::storage::tree_usage::TreeUsage;
 
 /// A large deletion takes many batches. It counts as finished after this long without one.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);

@@ -188,3 +188,24 @@ fn examples_survive_the_types() {
     }
     assert!(documents >= 6, "the examples hold only {documents} documents");
 }
+
+/// The API server quotes a pattern in its refusal, while a rule has a message.
+#[test]
+fn no_field_is_validated_by_a_bare_pattern() {
+    for definition in definition::all() {
+        assert!(
+            !definition.to_string().contains("\"pattern\":"),
+            "{}",
+            definition::plural(&definition)
+        );
+    }
+}
+
+#[test]
+fn kubectl_get_shows_the_reason_without_wide_output() {
+    for definition in definition::all() {
+        let columns = definition["spec"]["versions"][0]["additionalPrinterColumns"].as_array().unwrap();
+        let reason = columns.iter().find(|column| column["name"] == "Reason").unwrap();
+        assert_eq!(reason["priority"].as_i64().unwrap_or(0), 0, "{}", definition::plural(&definition));
+    }
+}

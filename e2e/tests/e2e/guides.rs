@@ -1,0 +1,58 @@
+//! The `sh` blocks of the README and the tutorial work as pasted. They use the local ports 8080 and 18080.
+
+use std::{fs, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_e2e::{kubectl, namespace::Namespace};
+
+/// Runs all `sh` blocks of a page in one shell, with `namespace` as the default, and returns the output. A failing command is an error.
+fn paste(page: &str, namespace: &Namespace) -> Result<String> {
+    let text = fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR")))?;
+    let blocks: Vec<&str> = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    ensure!(!blocks.is_empty(), "{page} has no sh block");
+    let folder = tempfile::tempdir()?;
+    let kubeconfig = folder.path().join("kubeconfig");
+    fs::copy(kubectl::kubeconfig()?, &kubeconfig)?;
+    // A port-forward that outlived a failed block would keep the output open.
+    let script = format!(
+        "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{}",
+        namespace.name,
+        blocks.concat()
+    );
+    let mut bash = Command::new("bash");
+    bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig);
+    let output = bash.output().context("bash cannot be started")?;
+    let [printed, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    ensure!(output.status.success(), "a command of {page} failed:\n{printed}\n{errors}");
+    Ok(printed)
+}
+
+#[test]
+fn the_readme_works_as_pasted() -> Result<()> {
+    let printed = paste("README.md", &Namespace::new("readme")?)?;
+    assert!(printed.ends_with("hello"), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> {
+    let namespace = Namespace::new("tutorial")?;
+    namespace.apply(
+        "apiVersion: v1\nkind: PersistentVolumeClaim\n\
+         metadata: {name: of-helm, labels: {app.kubernetes.io/instance: prod, app.kubernetes.io/managed-by: Helm}}\n\
+         spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
+    )?;
+    let printed = paste("docs/tutorial.md", &namespace)?;
+    let codes = printed
+        .lines()
+        .filter_map(|line| line.strip_suffix(']')?.rsplit_once(" [")?.1.parse().ok());
+    let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200];
+    assert_eq!(codes.collect::<Vec<u16>>(), expected, "{printed}");
+    assert!(
+        printed.contains("{\"name\":\"Ada\"} [200]") && printed.contains("\n2 [200]"),
+        "{printed}"
+    );
+    let claims = namespace.kubectl(&["get", "pvc", "-o", "name"])?;
+    assert_eq!(claims.trim(), "persistentvolumeclaim/of-helm");
+    Ok(())
+}

@@ -17,6 +17,7 @@ pub mod nodes;
 pub mod obstacles;
 pub mod pod_state;
 pub mod pods;
+pub mod restored;
 pub mod seen_set;
 pub mod set;
 pub mod volumes;

@@ -117,7 +117,8 @@ fn image(observed: &Observed, config: &Config) -> (String, String) {
         .pull_policy
         .as_ref()
         .map_or_else(|| config.node_image_pull_policy.clone(), spelling);
-    let kept = running_image(observed).filter(|image| {
+    let known = running_image(observed).or_else(|| super::observe::restored::image(observed));
+    let kept = known.filter(|image| {
         !wanted.names_version()
             && wanted
                 .repository

@@ -1,0 +1,36 @@
+//! The image of a restored cluster, whose status is gone and whose pods are not ready yet.
+
+use super::{Observed, claims};
+
+/// Returns the image of a pod that was restored beside formed volumes, so that a restore is neither an upgrade nor a downgrade. After an
+/// edit of the spec it returns none: the pods may then be of a tag that never came up.
+pub fn image(observed: &Observed) -> Option<String> {
+    if observed.cluster.metadata.generation != Some(1) || claims::formed(observed).is_empty() {
+        return None;
+    }
+    let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+    pods.find(|pod| !pod.deleting)?.image.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use crate::cluster::{
+        fixtures::{claim, config, observed, pod},
+        validate::validate,
+    };
+
+    #[test]
+    fn a_restored_cluster_keeps_the_image_of_its_pods() {
+        for (generation, is_formed, tag) in [(1, true, "0.9.0"), (2, true, "1.0.0"), (1, false, "1.0.0")] {
+            let mut observed = observed("{storage: {size: 1Gi}}");
+            Arc::make_mut(&mut observed.cluster).metadata.generation = Some(generation);
+            observed.claims = vec![claim("data-prod-s0-0", Some("id"), is_formed)];
+            let mut pod = pod("h");
+            (pod.image, pod.ready) = (Some("example.org/kvnode:0.9.0".to_owned()), false);
+            observed.members[0].seen = Some(pod);
+            assert_eq!(validate(&observed, &config()).unwrap().image, format!("example.org/kvnode:{tag}"));
+        }
+    }
+}

@@ -173,12 +173,12 @@ impl Link {
                 Ok(open) => {
                     *failures = 0;
                     if open.reaches_target() {
-                        link.caller.piggyback.states.up(&link.peer);
+                        link.caller.piggyback.states.up(link.peer.id, &link.peer.address);
                     } else {
                         link.caller
                             .piggyback
                             .states
-                            .down(&link.peer, "another member answers at its address");
+                            .down(link.peer.id, &link.peer.address, "another member answers at its address");
                     }
                     Slot::Open(open.clone())
                 }
@@ -187,7 +187,7 @@ impl Link {
                     *failures = failures.saturating_add(1);
                     // Who asks for a name says itself what became of it.
                     if *failures == 1 && link.peer.id != 0 {
-                        link.caller.piggyback.states.down(&link.peer, reason);
+                        link.caller.piggyback.states.down(link.peer.id, &link.peer.address, reason);
                     }
                     Slot::Paused {
                         until: Instant::now() + pause,

@@ -5,8 +5,6 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use super::link::PeerAddress;
-
 /// Peers that are remembered as down: many times the size of a group, because replaced members never come back.
 const MAX_DOWN: usize = 64;
 
@@ -22,32 +20,23 @@ impl PeerStates {
     }
 
     /// Records a failure. Returns whether the peer was up before.
-    pub fn down(&self, peer: &PeerAddress, reason: &str) -> bool {
+    pub fn down(&self, member: u64, address: &str, reason: &str) -> bool {
         let mut down = self.lock();
-        if down.len() >= MAX_DOWN && !down.contains(&peer.id) {
+        if down.len() >= MAX_DOWN && !down.contains(&member) {
             down.pop_first();
         }
-        let changed = down.insert(peer.id);
+        let changed = down.insert(member);
         if changed {
-            tracing::warn!(
-                member = format_args!("{:x}", peer.id),
-                address = peer.address,
-                reason,
-                "peer is unreachable"
-            );
+            tracing::warn!(member = format_args!("{member:x}"), address, reason, "peer is unreachable");
         }
         changed
     }
 
     /// Records a success. Returns whether the peer was down before.
-    pub fn up(&self, peer: &PeerAddress) -> bool {
-        let changed = self.lock().remove(&peer.id);
+    pub fn up(&self, member: u64, address: &str) -> bool {
+        let changed = self.lock().remove(&member);
         if changed {
-            tracing::info!(
-                member = format_args!("{:x}", peer.id),
-                address = peer.address,
-                "peer is reachable again"
-            );
+            tracing::info!(member = format_args!("{member:x}"), address, "peer is reachable again");
         }
         changed
     }
@@ -60,12 +49,11 @@ mod tests {
     #[test]
     fn only_changes_are_reported() {
         let states = PeerStates::default();
-        let peer = PeerAddress {
-            id: 7,
-            address: "m7:7000".to_owned(),
-        };
-        assert!(!states.up(&peer));
-        assert_eq!([states.down(&peer, "refused"), states.down(&peer, "timeout")], [true, false]);
-        assert_eq!([states.up(&peer), states.up(&peer)], [true, false]);
+        assert!(!states.up(7, "m7:7000"));
+        assert_eq!(
+            [states.down(7, "m7:7000", "refused"), states.down(7, "m7:7000", "timeout")],
+            [true, false]
+        );
+        assert_eq!([states.up(7, "m7:7000"), states.up(7, "m7:7000")], [true, false]);
     }
 }

@@ -8,7 +8,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver as _, type_config::alias::SerdeInstantOf};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::raft::{core::Core, engine::types::Types};
+use crate::raft::core::Core;
+use crate::raft::engine::types::Types;
 
 /// The latest sign of a working group. Any change of the value is a contact.
 #[derive(PartialEq)]
@@ -76,10 +77,10 @@ fn report_followers(core: &Core, metrics: &RaftMetrics<Types>, unresponsive: &mu
         let states = core.transport.peer_states();
         if at.elapsed() <= limit {
             if unresponsive.remove(id) {
-                states.up(&member.called_at(*id));
+                states.up(*id, &member.peer);
             }
         } else if unresponsive.insert(*id) {
-            states.down(&member.called_at(*id), &format!("no response to heartbeats for {limit:?}"));
+            states.down(*id, &member.peer, &format!("no response to heartbeats for {limit:?}"));
         }
     }
 }

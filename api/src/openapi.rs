@@ -355,8 +355,8 @@ fn schemas() -> Value {
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),
         "Count": object(&["count", "revision"], json!({"count": number(), "cursor": text(), "revision": number()})),
         "Listing": {"oneOf": [reference("Page"), reference("Count")]},
-        "Imported": object(&["imported", "skipped", "revision", "end_seen"], json!({
-            "imported": number(), "skipped": number(), "revision": changed(),
+        "Imported": object(&["imported", "skipped", "end_seen"], json!({
+            "imported": number(), "skipped": number(), "revision": number(),
             "end_seen": {"type": "boolean", "description": "Whether the last line was the end line of an export, with a matching count."},
         })),
         "Keys": strict(&["keys"], json!({

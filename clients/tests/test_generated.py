@@ -132,7 +132,6 @@ def members_of(value):
         ("POST", "batch", {"ops": [{"op": "delete", "key": "once"}]}),
         ("POST", "txn", {"then": [{"op": "pop", "key": "once"}]}),
         ("DELETE", "keys?prefix=once", None),
-        ("POST", "import?on_conflict=skip", {"key": "imported-once", "value": "x"}),
     ],
     ids=str,
 )

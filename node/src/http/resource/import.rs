@@ -45,7 +45,8 @@ struct Imported {
     imported: u64,
     /// Records that were left out: their keys were there, or later writes, or their time was over.
     skipped: u64,
-    /// The last revision that was taken; null if nothing was written.
+    /// The last revision that was taken. Absent if nothing was written: released Python clients would replace an earlier one with a null.
+    #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
     /// Whether the last line is the end line of an export, with a matching count.
     end_seen: bool,

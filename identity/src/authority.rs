@@ -9,11 +9,13 @@ use std::{
 };
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, PublicKeyData,
     SanType,
 };
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::issuer::{Issuer, IssuerKey, KeyError};
 
 /// Clocks of members may be behind ours.
 pub(crate) const BACKDATED: Duration = Duration::from_secs(3_600);
@@ -29,11 +31,14 @@ pub enum IssueError {
         /// The reason.
         source: rcgen::Error,
     },
-    /// The authority's certificate or key cannot be read.
-    #[error("the authority's certificate and key cannot be used")]
-    Authority(#[source] rcgen::Error),
+    /// The authority's certificate cannot be read.
+    #[error("tls.crt holds no X.509 certificate in PEM form")]
+    Certificate,
+    /// The authority's key cannot be used.
+    #[error(transparent)]
+    Key(#[from] KeyError),
     /// The authority's key is another's.
-    #[error("the authority's key does not belong to its certificate")]
+    #[error("tls.key does not belong to the first certificate in tls.crt")]
     Mismatch,
     /// Signing or making a key failed.
     #[error("the certificate cannot be made")]
@@ -53,18 +58,18 @@ impl Pair {
     /// Whether both can be read, and the key is the certificate's.
     #[must_use]
     pub fn belongs_together(&self) -> bool {
-        let Ok(key) = KeyPair::from_pem(&self.key) else { return false };
+        let Ok(key) = IssuerKey::from_pem(&self.key) else { return false };
         let stated = with_certificate(&self.certificate, |certificate| {
             certificate.public_key().subject_public_key.data.to_vec()
         });
-        stated.is_some_and(|stated| stated == key.public_key_raw())
+        stated.is_some_and(|stated| stated == key.der_bytes())
     }
 }
 
 /// A cluster's authority: any holder of its key can be any member.
 pub struct Authority {
     pair: Pair,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer,
 }
 
 impl Authority {
@@ -81,22 +86,19 @@ impl Authority {
             certificate: parameters.self_signed(&key).map_err(IssueError::Sign)?.pem(),
             key: key.serialize_pem(),
         };
-        Ok(Authority {
-            pair,
-            issuer: Issuer::new(parameters, key),
-        })
+        Authority::load(pair)
     }
 
-    /// One made before.
+    /// Loads a CA. The key may be in PKCS#8, PKCS#1 or SEC1 form. Of a chain, the first certificate signs.
     ///
     /// # Errors
     /// When the texts are no certificate and key, or do not belong together.
     pub fn load(pair: Pair) -> Result<Self, IssueError> {
-        let key = KeyPair::from_pem(&pair.key).map_err(IssueError::Authority)?;
+        let key = IssuerKey::from_pem(&pair.key)?;
+        let issuer = with_certificate(&pair.certificate, |certificate| Issuer::new(certificate, key)).ok_or(IssueError::Certificate)?;
         if !pair.belongs_together() {
             return Err(IssueError::Mismatch);
         }
-        let issuer = Issuer::from_ca_cert_pem(&pair.certificate, key).map_err(IssueError::Authority)?;
         Ok(Authority { pair, issuer })
     }
 
@@ -131,7 +133,7 @@ impl Authority {
         parameters.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(IssueError::Sign)?;
         Ok(Pair {
-            certificate: parameters.signed_by(&key, &self.issuer).map_err(IssueError::Sign)?.pem(),
+            certificate: self.issuer.sign(&parameters, &key).map_err(IssueError::Sign)?,
             key: key.serialize_pem(),
         })
     }

@@ -1,6 +1,15 @@
 //! What a rotation needs to know of certificates: which ones a bundle holds, who signed one, and how long it is valid.
 
+use std::time::Duration;
+
 use ring::digest::{SHA256, digest};
+use rustls::{
+    RootCertStore,
+    client::verify_server_cert_signed_by_trust_anchor,
+    crypto::ring::default_provider,
+    pki_types::{CertificateDer, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
+};
 
 use crate::{
     authority::{BACKDATED, with_certificate},
@@ -46,10 +55,40 @@ impl Certificate {
     pub fn is_signed_by(&self, authority: &Certificate) -> bool {
         let signed = with_certificate(&self.pem, |leaf| {
             with_certificate(&authority.pem, |authority| {
-                leaf.issuer().to_string() == authority.subject().to_string() && leaf.verify_signature(Some(authority.public_key())).is_ok()
+                leaf.issuer().as_raw() == authority.subject().as_raw() && leaf.verify_signature(Some(authority.public_key())).is_ok()
             })
         });
         signed.flatten() == Some(true)
+    }
+
+    /// Whether a peer that trusts `authority` accepts the chain at `now`. Unlike [`Self::is_signed_by`], this applies validity and name
+    /// constraints.
+    #[must_use]
+    pub fn is_valid_under(&self, authority: &Certificate, now: i64) -> bool {
+        let verify = || {
+            let der = |certificate: &Certificate| CertificateDer::from_pem_slice(certificate.pem.as_bytes()).ok();
+            let (leaf, mut roots) = (der(self)?, RootCertStore::empty());
+            roots.add(der(authority)?).ok()?;
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(now.try_into().ok()?));
+            let algorithms = default_provider().signature_verification_algorithms.all;
+            verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(&leaf).ok()?, &roots, &[], now, algorithms).ok()
+        };
+        verify().is_some()
+    }
+
+    /// Whether its extensions allow it to sign certificates. rustls does not check that of a trust anchor, but other TLS clients do.
+    #[must_use]
+    pub fn may_sign(&self) -> bool {
+        let allowed = with_certificate(&self.pem, |parsed| {
+            let is_ca = parsed
+                .basic_constraints()
+                .is_ok_and(|found| found.is_none_or(|found| found.value.ca));
+            is_ca
+                && parsed
+                    .key_usage()
+                    .is_ok_and(|found| found.is_none_or(|found| found.value.key_cert_sign()))
+        });
+        allowed == Some(true)
     }
 }
 

@@ -10,6 +10,8 @@
 mod authority;
 mod certificate;
 mod cluster_id;
+mod handshake;
+mod issuer;
 mod name;
 mod tls;
 mod token;
@@ -18,6 +20,8 @@ mod verifier;
 pub use authority::{Authority, IssueError, Pair};
 pub use certificate::{Certificate, fingerprint};
 pub use cluster_id::{ClusterId, ClusterIdError};
+pub use handshake::HandshakeError;
+pub use issuer::KeyError;
 pub use name::{Identity, IdentityError, Role};
 pub use tls::{MaterialError, TlsMaterial};
 pub use token::{KeySet, KeySetError, Signer, SignerError};

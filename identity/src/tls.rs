@@ -116,10 +116,8 @@ fn unusable(file: &'static str, wanted: &'static str) -> MaterialError {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
-    use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerName};
-
     use super::*;
-    use crate::Authority;
+    use crate::{Authority, handshake::handshake};
 
     const MEMBER: &str = "kvfleet://one/member";
 
@@ -129,31 +127,9 @@ mod tests {
         TlsMaterial::from_pem(trusted, own.certificate.as_bytes(), own.key.as_bytes()).unwrap()
     }
 
-    fn pass(from: &mut Connection, to: &mut Connection) -> Result<(), rustls::Error> {
-        let mut sent = Vec::new();
-        while from.wants_write() {
-            from.write_tls(&mut sent).unwrap();
-        }
-        let mut rest = sent.as_slice();
-        while !rest.is_empty() {
-            to.read_tls(&mut rest).unwrap();
-            to.process_new_packets()?;
-        }
-        Ok(())
-    }
-
     /// Whether a caller and a port that takes members of cluster `one` accept each other.
     fn meet(caller: &TlsMaterial, port: &TlsMaterial) -> Result<(), rustls::Error> {
-        let name = ServerName::try_from("a.invalid").unwrap();
-        let client = Arc::new(caller.client("one").unwrap());
-        let server = Arc::new(port.server("one", &[Role::Member]).unwrap());
-        let mut client = Connection::from(ClientConnection::new(client, name).unwrap());
-        let mut server = Connection::from(ServerConnection::new(server).unwrap());
-        while client.is_handshaking() || server.is_handshaking() {
-            pass(&mut client, &mut server)?;
-            pass(&mut server, &mut client)?;
-        }
-        Ok(())
+        handshake(caller.client("one").unwrap(), port.server("one", &[Role::Member]).unwrap())
     }
 
     #[test]

@@ -7,12 +7,13 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
     task::{Context, Poll},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures::future::BoxFuture;
 use hyper::{Request, Response, Uri};
 use kube::{Client, client::Body};
+use tokio::time::Instant;
 use tower::{BoxError, Service};
 
 use crate::runtime::secret_changes::SecretChanges;
@@ -20,6 +21,9 @@ use crate::runtime::secret_changes::SecretChanges;
 /// So many namespaces are watched without a pause.
 const FEW: usize = 64;
 const ROUND: Duration = Duration::from_secs(30);
+/// kube gives a watch 25 s to start, of which the request may take 10 s. A watch whose turn is further away than this gets an empty
+/// response after a delay, and kube starts it again from the same version.
+const MAX_DELAY: Duration = Duration::from_secs(10);
 /// The API server sends a bookmark 2 s before the end, on a timer of 1 s. Without one the version would grow too old to resume from.
 const TURN: &str = "timeoutSeconds=4";
 
@@ -55,6 +59,11 @@ impl Service<Request<Body>> for Turns {
         let client = self.client.clone();
         Box::pin(async move {
             if let Some((wait, uri)) = turn {
+                if wait > MAX_DELAY {
+                    // Half, so that the next start is well before the turn.
+                    tokio::time::sleep(MAX_DELAY / 2).await;
+                    return Ok(Response::new(Body::empty()));
+                }
                 *request.uri_mut() = uri;
                 tokio::time::sleep(wait).await;
             }
@@ -79,7 +88,44 @@ fn turn(uri: &Uri, now: Duration) -> Option<(Duration, Uri)> {
 
 #[cfg(test)]
 mod tests {
+    use futures::StreamExt;
+    use k8s_openapi::api::core::v1::Secret;
+    use kube::Api;
+
     use super::*;
+    use crate::runtime::{locked::Locked, watch};
+
+    /// kube drops a watch that has not started in time, and the namespace then loses its turn.
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_watch_gets_its_turn_in_every_round() {
+        const ROUNDS: u32 = 10;
+        for seconds in 1..10 {
+            let served = Arc::new(Locked::new(0));
+            let counter = served.clone();
+            let server = tower::service_fn(move |request: Request<Body>| {
+                let counter = counter.clone();
+                async move {
+                    let mut body = r#"{"metadata": {"resourceVersion": "7"}, "items": []}"#;
+                    if request.uri().query().unwrap().contains("watch=true") {
+                        tokio::time::sleep(Duration::from_secs(seconds)).await;
+                        *counter.lock() += 1;
+                        body = "";
+                    }
+                    Response::builder().body(Body::from(body.as_bytes().to_vec()))
+                }
+            });
+            let secrets = Arc::new(SecretChanges::default());
+            (0..=FEW).for_each(|number| secrets.watch(&number.to_string()));
+            let api: Api<Secret> = Api::namespaced(in_turns(Client::new(server, "default"), secrets), "a");
+            let events = watch::events(api, watch::config()).for_each(|event| std::future::ready(drop(event.unwrap())));
+            tokio::time::timeout(ROUND * ROUNDS, events).await.unwrap_err();
+            let served = *served.lock();
+            assert!(
+                (ROUNDS - 1..=ROUNDS).contains(&served),
+                "{served} turns when a start takes {seconds} s"
+            );
+        }
+    }
 
     #[test]
     fn a_watch_has_one_short_turn_in_each_round_and_a_list_does_not_wait() {

@@ -5,9 +5,8 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
-    api::{DeleteParams, PostParams, Preconditions},
+    api::{DeleteParams, EvictParams, Preconditions},
 };
-use serde_json::{Value, json};
 
 use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 
@@ -58,15 +57,15 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
         tracing::info!(namespace, pod, "a pod is not evicted: the one that was seen is gone");
         return Ok(());
     }
-    // Not kube's `evict`: it sends its options as `delete_options`, which the API server ignores.
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod },
-        "deleteOptions": { "preconditions": { "uid": seen.uid } },
-    });
-    match api
-        .create_subresource::<_, Value>("eviction", pod, &PostParams::default(), &eviction)
-        .await
-    {
+    let same_pod = Preconditions {
+        uid: seen.uid.clone(),
+        resource_version: None,
+    };
+    let parameters = EvictParams {
+        delete_options: Some(DeleteParams::default().preconditions(same_pod)),
+        ..EvictParams::default()
+    };
+    match api.evict(pod, &parameters).await {
         Ok(_) => {
             tracing::info!(namespace, pod, "a member's pod is evicted");
             Ok(())

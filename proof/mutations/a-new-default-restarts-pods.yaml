@@ -1,5 +1,5 @@
 proves: a default that a newer operator adds changes no spec hash
-file: operator/src/cluster/objects/pod.rs
+file: operator/src/cluster/shape.rs
 find: |2-
   json!({"storage": {"size": "1Gi"}})
 replace: |2-

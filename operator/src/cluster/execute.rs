@@ -4,6 +4,7 @@
 //! status names the members, then the claims say so, then one member is told. Absent: the decision.
 
 pub mod claims;
+pub mod edits;
 pub mod fence;
 pub mod membership;
 mod pods;

@@ -25,7 +25,7 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
 };
 
-use super::validate::Validated;
+use super::{shape::spec_hash, validate::Validated};
 
 /// Everything that is applied for a cluster.
 #[derive(Clone, Debug, serde::Serialize)]
@@ -60,7 +60,7 @@ pub fn build(validated: &Validated) -> Objects {
         network_policy: network_policy::build(validated),
         disruption_budget: disruption_budget::build(validated),
         stateful_set: stateful_set::build(validated, template),
-        spec_hash: pod::spec_hash(validated),
+        spec_hash: spec_hash(&validated.spec, &validated.image),
         config_map,
     }
 }

@@ -213,7 +213,14 @@ pub struct SeenPod {
     pub address: Option<SocketAddr>,
     /// Whether Kubernetes calls it ready.
     pub ready: bool,
+    /// The image of its template. None for a pod of an operator that did not record it.
     pub image: Option<String>,
+    /// The image of the member's container, which admission may have rewritten.
+    pub container_image: Option<String>,
+    /// The value of [`pods::ANNOTATION_AMOUNTS`].
+    pub amounts: Option<String>,
+    /// Whether `kubectl rollout restart` has asked for its restart.
+    pub restart_requested: bool,
     /// Whether it carries the primary's label.
     pub labelled_primary: bool,
     /// The hash of the spec that it was made from.

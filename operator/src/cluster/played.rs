@@ -21,10 +21,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::ResourceExt;
-use kvfleet_crds::{
-    KvCluster, KvClusterStatus,
-    names::{ANNOTATION_SPEC_HASH, ClusterNames},
-};
+use kvfleet_crds::{KvCluster, KvClusterStatus, names::ClusterNames};
 
 use super::{
     decide,
@@ -76,7 +73,6 @@ pub struct World {
 #[derive(Clone, Debug)]
 pub struct Set {
     pub seen: SeenSet,
-    pub hash: Option<String>,
     pub image: Option<String>,
     claim: Option<PersistentVolumeClaim>,
 }
@@ -109,19 +105,10 @@ pub struct Decision {
 
 impl Set {
     pub fn of(set: &StatefulSet) -> Self {
-        let spec = set.spec.as_ref();
+        let (spec, seen) = (set.spec.as_ref(), SeenSet::of(set));
         Set {
-            seen: SeenSet::of(set),
-            hash: spec.and_then(|spec| {
-                spec.template
-                    .metadata
-                    .as_ref()?
-                    .annotations
-                    .as_ref()?
-                    .get(ANNOTATION_SPEC_HASH)
-                    .cloned()
-            }),
-            image: spec.and_then(|spec| spec.template.spec.as_ref()?.containers.first()?.image.clone()),
+            image: seen.image.clone(),
+            seen,
             claim: spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first().cloned()),
         }
     }
@@ -171,7 +158,7 @@ impl World {
             set: self
                 .set
                 .as_ref()
-                .is_none_or(|live| (live.seen.replicas, &live.hash) != (set.seen.replicas, &set.hash)),
+                .is_none_or(|live| (live.seen.replicas, &live.seen.spec_hash) != (set.seen.replicas, &set.seen.spec_hash)),
             settings: self.leader.is_some() && settings::differ(&validated, &self.settings),
         };
         let steps = decide::steps(&mut observed, &objects.spec_hash, drift);
@@ -222,7 +209,7 @@ impl World {
     /// The data directory of a pod whose process answers.
     fn answering(&self, ordinal: u32) -> Option<&Disk> {
         let pod = self.pods.get(&ordinal).filter(|_| !self.nodeless.contains_key(&ordinal))?;
-        let works = pod.image.as_deref().and_then(self.fate).is_none() && !self.down.contains(&pod.uid);
+        let works = pod.container_image.as_deref().and_then(self.fate).is_none() && !self.down.contains(&pod.uid);
         self.disks
             .get(&ordinal)
             .filter(|_| works && pod.state == PodState::Running && !pod.deleting)

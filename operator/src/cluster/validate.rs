@@ -17,7 +17,7 @@ use kvfleet_crds::{
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size, volumes::Volumes};
-use super::window::Window;
+use super::{spelling::keep_in_use, window::Window};
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -54,7 +54,7 @@ pub struct Validated {
     pub settings: Settings,
     /// The namespace of the operator, whose pods may reach the admin port.
     pub operator_namespace: String,
-    /// The rest, used as it stands.
+    /// The rest. Quantities and durations keep the spelling of the running pods while their values are equal.
     pub spec: KvClusterSpec,
 }
 
@@ -89,6 +89,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
     let (image, image_pull_policy) = image(observed, config);
+    let running_spec = keep_in_use(observed, &image);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
         names: observed.names(),
@@ -105,7 +106,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         when_deleted: spec.storage.retention.when_deleted,
         settings,
         operator_namespace: config.namespace.clone(),
-        spec: spec.clone(),
+        spec: running_spec,
     })
 }
 

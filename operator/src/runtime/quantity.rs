@@ -13,9 +13,9 @@ pub fn amount(quantity: &Value) -> Option<f64> {
     let text = quantity.as_str()?;
     let number = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let unit = text.strip_prefix(number)?;
-    let decimal = ["m", "", "k", "M", "G", "T", "P", "E"]
+    let decimal = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"]
         .into_iter()
-        .zip((-1..).map(|power| 1e3_f64.powi(power)));
+        .zip((-3..).map(|power| 1e3_f64.powi(power)));
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
         .into_iter()
         .zip((1..).map(|power| 1_024_f64.powi(power)));

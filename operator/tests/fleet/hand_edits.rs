@@ -136,6 +136,59 @@ async fn what_is_deleted_or_changed_by_hand_is_put_back() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn an_edit_that_is_reverted_leaves_an_event() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let run = Run::new(&fleet, 0).await?;
+    run.create_cluster().await?;
+    run.until(&converged).await?;
+    // The operator's own changes are no edits. A larger size makes it delete the StatefulSet.
+    run.edit_cluster(json!({ "storage": { "size": "2Gi" }, "service": { "type": "NodePort" }, "replication": { "maxBatch": 7 } }))
+        .await?;
+    run.fixed_point(converged).await?;
+    let events = run.events("EditReverted").await?;
+    ensure!(events.is_empty(), "{events:#?}");
+    let config_map = run.site.borrow().all(CONFIG_MAP).next().unwrap().name().to_owned();
+    let edited = |field: &str| format!("was edited, and the edit has been reverted ({field})");
+    for (kind, name, change, words) in [
+        (
+            SET,
+            "prod-s0",
+            json!({ "spec": { "minReadySeconds": 5 } }),
+            edited(".spec.minReadySeconds"),
+        ),
+        (
+            BUDGET,
+            "prod-s0",
+            json!({ "spec": { "maxUnavailable": 3 } }),
+            edited(".spec.maxUnavailable"),
+        ),
+        (
+            SERVICE,
+            "prod",
+            json!({ "spec": { "selector": { "by": "hand" } } }),
+            edited(".spec.selector.by"),
+        ),
+        (POLICY, "prod", json!({ "spec": { "ingress": [{}] } }), edited(".spec.ingress")),
+        (SERVICE, "prod-peers", DELETED, "was deleted".to_owned()),
+        (CONFIG_MAP, &config_map, DELETED, "was deleted".to_owned()),
+        (
+            SECRET,
+            "prod-peer-tls",
+            json!({ "data": { "tls.key": SPOILT } }),
+            "was deleted or edited".to_owned(),
+        ),
+        (SET, "prod-s0", json!({ "spec": { "replicas": 4 } }), edited(".spec.replicas")),
+    ] {
+        match change.is_null() {
+            true => run.delete(kind, name).await?,
+            false => run.edit(kind, name, &change).await?,
+        }
+        run.until_event("EditReverted", &format!("{} {name} {words}", kind.name)).await?;
+    }
+    Ok(())
+}
+
 /// The operator may not write to an object without its labels, so it says what to put back.
 #[tokio::test]
 async fn a_pod_or_claim_without_its_labels_is_named() -> Result<()> {

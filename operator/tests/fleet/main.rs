@@ -5,7 +5,9 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod admission;
 mod adoption;
+mod authorities;
 mod crashes;
 mod edits;
 mod expected;
@@ -18,6 +20,8 @@ mod nodes;
 mod objects;
 mod perturbed;
 mod preview;
+mod resizing;
+mod restarts;
 mod rig;
 mod run;
 mod scale;

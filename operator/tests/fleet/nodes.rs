@@ -36,6 +36,7 @@ async fn a_pod_goes_by_force_only_when_it_is_silent_and_its_node_is_gone() -> Re
         .await?;
     run.until_so("its successor serves", &|site| site.get(POD, lost.name()).is_some_and(serves))
         .await?;
+    run.until_event("NodeGone", "node.kubernetes.io/out-of-service").await?;
     for pod in [&silent, &answering] {
         ensure!(is_there(&run.site.borrow(), pod), "{} was deleted", pod.name());
     }

@@ -5,3 +5,4 @@ pub mod crash_points;
 pub mod faults;
 pub mod operator;
 pub mod proxy;
+pub mod webhook;

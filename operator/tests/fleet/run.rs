@@ -152,6 +152,25 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// The messages of the events with this reason.
+    pub async fn events(&self, reason: &str) -> Result<Vec<String>> {
+        let path = format!("/api/v1/namespaces/{}/events?fieldSelector=reason%3D{reason}", self.namespace);
+        let events = self.fleet.plane.rest.call("GET", &path, &Value::Null).await?;
+        Ok(events.items("/items").map(|event| event.text("/message").to_owned()).collect())
+    }
+
+    pub async fn until_event(&self, reason: &str, words: &str) -> Result<()> {
+        let deadline = Instant::now() + Duration::from_secs(size("KVFLEET_PATIENCE_SECONDS", 300));
+        loop {
+            let events = self.events(reason).await?;
+            if events.iter().any(|message| message.contains(words)) {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "no event {reason} says `{words}`: {events:#?}");
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
     async fn until_seen(&self, kind: Kind, written: &Value) -> Result<()> {
         let version = |object: &Value| object.number("/metadata/resourceVersion");
         let is_seen = |site: &Site| site.get(kind, written.name()).is_some_and(|seen| version(seen) >= version(written));

@@ -23,7 +23,7 @@ use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 use crate::{
     cluster::{
         execute::{
-            fence,
+            edits, fence,
             trust::{Known, follow, loaded},
         },
         objects::inherited,
@@ -155,7 +155,38 @@ impl Keeper<'_> {
             }
             return self.new_authority().await;
         };
-        Authority::load(stored.pair()).map_err(|error| self.spoilt_authority(&chain(&error)))
+        let authority = Authority::load(stored.pair()).map_err(|error| self.spoilt_authority(&chain(&error)))?;
+        let hosts = self.member_hosts();
+        authority.test_handshakes(&self.validated.cluster_id, &hosts).map_err(|error| {
+            let names = format!("{} and the URIs kvfleet://{}/…", hosts.join(", "), self.validated.cluster_id);
+            self.spoilt_authority(&format!("{}; any name constraints must allow {names}", chain(&error)))
+        })?;
+        Ok(authority)
+    }
+
+    fn member_hosts(&self) -> Vec<String> {
+        vec![self.validated.names.peer_wildcard(&self.validated.namespace)]
+    }
+
+    /// Refuses to start a rotation to a certificate that is no valid CA. One that members already trust stays, and is replaced by age.
+    fn check_new_authority(&self, evidence: &Evidence) -> Result<(), Error> {
+        let (authority, trusted) = (&evidence.authority, Certificate::all_in(&evidence.peer.bundle).collect::<Vec<_>>());
+        if trusted.is_empty() || trusted.contains(authority) {
+            Ok(())
+        } else if !authority.may_sign() {
+            Err(self.spoilt_authority("the certificate is no CA: it needs CA:TRUE and the key usage keyCertSign"))
+        } else if authority.expires <= evidence.now {
+            Err(self.spoilt_authority("the certificate has expired"))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn report_repair(&self, name: &str) {
+        if self.origin == Origin::Running {
+            let note = format!("Secret {name} was deleted or edited, and has been written again");
+            edits::report_reverted(self.context, self.observed, note).await;
+        }
     }
 
     async fn new_authority(&self) -> Result<Authority, Error> {
@@ -171,7 +202,7 @@ impl Keeper<'_> {
         Error::SecretLost {
             name: self.validated.names.authority_secret(),
             problem: format!("holds no usable tls.crt and tls.key ({why})"),
-            remedy: "restore it from a backup, or delete it: the members are then moved to a new authority without a restart",
+            remedy: "correct it, put the previous one back, or delete it: the members are then moved to a new authority without a restart",
         }
     }
 
@@ -198,6 +229,7 @@ impl Keeper<'_> {
                 .map(|at| at.0.as_second()),
             now: self.observed.now.as_second(),
         };
+        self.check_new_authority(&evidence)?;
         for _ in 0..MOST_STEPS {
             match trust::next(&evidence) {
                 Act::Replace => {
@@ -206,14 +238,11 @@ impl Keeper<'_> {
                 }
                 Act::Write { bundle, reissue } => {
                     let leaves = [
-                        (
-                            &mut evidence.peer,
-                            names.peer_tls_secret(),
-                            vec![names.peer_wildcard(&self.validated.namespace)],
-                        ),
+                        (&mut evidence.peer, names.peer_tls_secret(), self.member_hosts()),
                         (&mut evidence.operator, names.operator_tls_secret(), Vec::new()),
                     ];
                     for ((leaf, name, hosts), reissue) in leaves.into_iter().zip(reissue) {
+                        let is_damaged = !Certificate::all_in(&leaf.bundle).any(|trusted| leaf.is_signed_by(&trusted));
                         if reissue {
                             leaf.pair = authority.issue(&leaf.identity, &hosts, Some(LEAF_LIFE))?;
                             if !leaf.is_signed_by(&evidence.authority) {
@@ -222,7 +251,10 @@ impl Keeper<'_> {
                         }
                         if reissue || leaf.bundle != bundle {
                             leaf.bundle.clone_from(&bundle);
-                            self.write_leaf(name, leaf).await?;
+                            self.write_leaf(name.clone(), leaf).await?;
+                        }
+                        if is_damaged {
+                            self.report_repair(&name).await;
                         }
                     }
                 }
@@ -262,7 +294,11 @@ impl Keeper<'_> {
                     .to_owned(),
             )),
             // Nothing else is known of what members verify with, and the set follows from the key.
-            _ => self.write_signing_key(key, &own).await,
+            _ => {
+                self.write_signing_key(key, &own).await?;
+                self.report_repair(&name).await;
+                Ok(())
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use super::objects;
 use crate::{
     cluster::{
         decide,
-        execute::{execute, set, settings},
+        execute::{edits, execute, set, settings},
         notes::Notes,
         objects::{Objects, build},
         observe::Observed,
@@ -43,7 +43,9 @@ pub async fn take(
         set: false,
         settings: is_formed && validated.members > 0 && settings::differ(validated, &notes.settings),
     };
+    let mut edited = Vec::new();
     if going.is_ok() {
+        edited = Box::pin(edits::find(context, observed, &objects, notes.volumes.remade_set)).await;
         going = Box::pin(objects::apply(context, observed.shard, &objects)).await;
     }
     if going.is_ok() {
@@ -59,7 +61,10 @@ pub async fn take(
         match step {
             Step::Settings => outcome.settings = settings::put(validated, observed, &mut notes.settings).await.err(),
             _ if going.as_ref().is_err_and(|error| !goes_on(step, error.kind())) => {}
-            Step::Set => going = Box::pin(set::write(context, &objects.stateful_set, &mut notes.set)).await,
+            Step::Set => {
+                going = Box::pin(set::write(context, observed, &objects.stateful_set, &mut notes.set)).await;
+                notes.volumes.remade_set &= going.is_err() || observed.set.is_some();
+            }
             step => going = going.and(Box::pin(execute(context, validated, observed, notes, step)).await),
         }
     }
@@ -73,6 +78,7 @@ pub async fn take(
     if is_prepared && observed.shard == 0 {
         going = going.and(Box::pin(objects::publish(context, &objects)).await);
     }
+    Box::pin(edits::report(context, observed, edited)).await;
     // The set's controller may lag, and make a pod from the template before: its file stays while any pod is to come.
     if going.is_ok()
         && !drift.set

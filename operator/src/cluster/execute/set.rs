@@ -3,18 +3,27 @@
 //! In: the set as it is to be, and as it was seen. Out: the API server holds it, without what was added by hand. Absent: the decision.
 
 use k8s_openapi::{
-    api::{apps::v1::StatefulSet, core::v1::Pod},
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{Pod, PodTemplateSpec},
+    },
     apimachinery::pkg::api::resource::Quantity,
 };
 use kube::{
     Api, ResourceExt,
     api::{ListParams, Patch, PatchParams},
+    core::{PartialObjectMeta, Selector},
+    runtime::events::EventType,
 };
 use kvfleet_crds::names::{LABEL_MANAGED_BY, MANAGER};
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::observe::{pods::ANNOTATION_EDITED, seen_set::SeenSet},
+    cluster::observe::{
+        Observed,
+        pods::{ANNOTATION_EDITED, ANNOTATION_RESTART},
+        seen_set::{ANNOTATION_RESTARTED_AT, SeenSet},
+    },
     error::Error,
     runtime::{
         apply::{apply, difference, was_applied},
@@ -42,62 +51,109 @@ pub async fn differs(context: &Context, wanted: &StatefulSet, seen: Option<&Seen
     Ok(difference(context, wanted).await?.is_some() || seen.is_none_or(|seen| seen.edited))
 }
 
-/// Writes a set that [`differs`] has found to be ours.
+/// Writes a set that [`differs`] has found to be ours. A `kubectl rollout restart` moves from the template to the pods, where it outlasts
+/// the set and the operator.
 ///
 /// # Errors
 /// [`Error::NotOwned`]; [`Error::Kubernetes`].
-pub async fn write(context: &Context, wanted: &StatefulSet, seen: &mut Option<SeenSet>) -> Result<(), Error> {
+pub async fn write(context: &Context, observed: &Observed, wanted: &StatefulSet, seen: &mut Option<SeenSet>) -> Result<(), Error> {
     // Only where another manager owns fields: a webhook that has changed since the last write is no edit, and restarts nothing.
     if let Some(seen) = seen.as_mut().filter(|seen| seen.edited) {
-        // First: afterwards nothing tells that the template was edited.
-        Box::pin(mark_edited_pods(context, wanted, seen)).await?;
         let (namespace, name) = (wanted.namespace().unwrap_or_default(), wanted.name_any());
+        let failed = || Error::kubernetes(format!("put back StatefulSet {namespace}/{name}"));
         let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
-        let stored = api.patch(&name, &PatchParams::apply(MANAGER), &put_back(wanted, seen)).await;
-        let stored = stored.map_err(Error::kubernetes(format!("put back StatefulSet {namespace}/{name}")))?;
+        let live = api.get(&name).await.map_err(failed())?;
+        if live.uid() != seen.uid {
+            return Err(Error::Stale);
+        }
+        // The marks come first: afterwards nothing tells that the template was edited.
+        Box::pin(mark_edited_pods(context, wanted, &live)).await?;
+        // `podAnnotations` may have the same key.
+        let from_spec = wanted
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.template.metadata.as_ref()?.annotations.as_ref()?.get(ANNOTATION_RESTARTED_AT));
+        let restarted_at = SeenSet::of(&live).restarted_at.filter(|value| Some(value) != from_spec);
+        if let Some(restarted_at) = &restarted_at {
+            let selector = Selector::from_iter(observed.names().shard_labels(observed.shard));
+            let is_older = |pod: &PartialObjectMeta<Pod>| pod.annotations().get(ANNOTATION_RESTARTED_AT) != Some(restarted_at);
+            mark_pods(context, &namespace, &selector.to_string(), ANNOTATION_RESTART, is_older).await?;
+        }
+        let mut patch = put_back(wanted, &live);
+        // A restart that is requested after the read must not be overwritten.
+        if let Some(Value::Object(metadata)) = patch.get_mut("metadata") {
+            metadata.insert("resourceVersion".to_owned(), json!(live.resource_version()));
+        }
+        let stored = api.patch(&name, &PatchParams::apply(MANAGER), &Patch::Strategic(patch)).await;
         *seen = SeenSet {
             edited: false,
-            ..SeenSet::of(&stored)
+            ..SeenSet::of(&stored.map_err(failed())?)
         };
+        if restarted_at.is_some() {
+            let note = format!("a restart of StatefulSet {name} was requested: its members restart one at a time, like in any rollout");
+            let cluster = observed.cluster.as_ref();
+            context.event(cluster, EventType::Normal, "RestartRequested", "Restart", note).await;
+        }
     }
     Box::pin(apply(context, wanted.clone())).await
 }
 
-fn put_back(wanted: &StatefulSet, seen: &SeenSet) -> Patch<Value> {
+/// A strategic merge patch that replaces the spec.
+fn put_back(wanted: &StatefulSet, live: &StatefulSet) -> Value {
     let mut spec = json!(wanted.spec);
     if let Some(spec) = spec.as_object_mut() {
         spec.insert("$patch".to_owned(), json!("replace"));
     }
-    Patch::Strategic(json!({"metadata": {"uid": seen.uid}, "spec": spec}))
+    json!({"metadata": {"uid": live.uid()}, "spec": spec})
 }
 
 /// Pods of an edited template bear the spec's hash like any other. The mark makes them outdated, and a rollout restarts them.
-async fn mark_edited_pods(context: &Context, wanted: &StatefulSet, seen: &SeenSet) -> Result<(), Error> {
-    let (namespace, name) = (wanted.namespace().unwrap_or_default(), wanted.name_any());
-    let failed = || Error::kubernetes(format!("put back StatefulSet {namespace}/{name}"));
-    let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
-    let live = sets.get_opt(&name).await.map_err(failed())?;
+async fn mark_edited_pods(context: &Context, wanted: &StatefulSet, live: &StatefulSet) -> Result<(), Error> {
     // What the operator itself renders differently restarts nothing.
-    let Some(live) = live.filter(|live| live.uid() == seen.uid && was_applied(live, wanted)) else {
+    if !was_applied(live, wanted) {
         return Ok(());
-    };
+    }
+    let (namespace, name) = (wanted.namespace().unwrap_or_default(), wanted.name_any());
+    let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
     // A dry run fills in the defaults, and what webhooks add.
-    let sound = sets
-        .patch(&name, &PatchParams::apply(MANAGER).dry_run(), &put_back(wanted, seen))
-        .await;
-    let Some(revision) = edited_revision(&live, &sound.map_err(failed())?) else {
+    let patch = Patch::Strategic(put_back(wanted, live));
+    let sound = sets.patch(&name, &PatchParams::apply(MANAGER).dry_run(), &patch).await;
+    let sound = sound.map_err(Error::kubernetes(format!("put back StatefulSet {namespace}/{name}")))?;
+    let Some(revision) = edited_revision(live, &sound) else {
         return Ok(());
     };
-    let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
-    let made = ListParams::default().labels(&format!("controller-revision-hash={revision},{LABEL_MANAGED_BY}={MANAGER}"));
-    for pod in pods.list_metadata(&made).await.map_err(failed())? {
-        let mark = json!({ "metadata": { "resourceVersion": pod.resource_version(), "annotations": { ANNOTATION_EDITED: "true" } } });
-        let marked = pods
-            .patch_metadata(&pod.name_any(), &PatchParams::default(), &Patch::Merge(mark))
-            .await;
-        marked.map_err(failed())?;
+    let selector = format!("controller-revision-hash={revision},{LABEL_MANAGED_BY}={MANAGER}");
+    mark_pods(context, &namespace, &selector, ANNOTATION_EDITED, |_| true).await
+}
+
+/// Annotates the selected pods that pass `filter`. They are listed uncached, because the cache may lack a new one.
+async fn mark_pods(
+    context: &Context,
+    namespace: &str,
+    selector: &str,
+    annotation: &str,
+    filter: impl Fn(&PartialObjectMeta<Pod>) -> bool,
+) -> Result<(), Error> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
+    let pods = api.list_metadata(&ListParams::default().labels(selector)).await;
+    for pod in pods.map_err(Error::kubernetes("list the members' pods"))? {
+        if filter(&pod) && !pod.annotations().contains_key(annotation) {
+            let mark = json!({ "metadata": { "resourceVersion": pod.resource_version(), "annotations": { annotation: "true" } } });
+            let name = pod.name_any();
+            let marked = api.patch_metadata(&name, &PatchParams::default(), &Patch::Merge(mark)).await;
+            marked.map_err(Error::kubernetes(format!("mark Pod {namespace}/{name} for a restart")))?;
+        }
     }
     Ok(())
+}
+
+/// The pod template without the annotation of `kubectl rollout restart`, which changes nothing in a pod.
+fn template(set: &StatefulSet) -> Option<PodTemplateSpec> {
+    let mut template = set.spec.as_ref()?.template.clone();
+    if let Some(annotations) = template.metadata.as_mut().and_then(|metadata| metadata.annotations.as_mut()) {
+        annotations.remove(ANNOTATION_RESTARTED_AT);
+    }
+    Some(template)
 }
 
 /// The label of the pods of a template that is not the sound one. Until Kubernetes has seen the edit, status names that of the sound pods.
@@ -106,7 +162,7 @@ fn edited_revision(live: &StatefulSet, sound: &StatefulSet) -> Option<String> {
         .status
         .as_ref()
         .filter(|status| status.observed_generation == live.metadata.generation)?;
-    let is_edited = live.spec.as_ref()?.template != sound.spec.as_ref()?.template;
+    let is_edited = template(live)? != template(sound)?;
     status.update_revision.clone().filter(|_| is_edited)
 }
 

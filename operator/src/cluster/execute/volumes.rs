@@ -27,9 +27,9 @@ use crate::{
             missing_nodes::is_missing,
             nodes::{Remembered, lost_node},
             seen_set::SeenSet,
-            volumes::{ANNOTATION_GROWN_TO, Loss},
+            volumes::{ANNOTATION_GROWN_TO, ANNOTATION_REQUESTED, Loss, Volumes},
         },
-        plan::volumes::Act,
+        plan::volumes::{Act, growth},
     },
     error::{Error, Kind},
     runtime::context::Context,
@@ -51,7 +51,7 @@ pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Re
     let namespace = observed.namespace();
     match act {
         Act::AwaitGrowth { .. } | Act::AwaitSet { .. } | Act::Wait(_) => Ok(()),
-        Act::Grow { claims, to } => {
+        Act::Grow { claims, to } | Act::Lower { claims, to } => {
             // One that is refused does not keep the others small.
             let mut all = Ok(());
             for name in claims {
@@ -62,6 +62,7 @@ pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Re
         }
         Act::RemakeSet { .. } => {
             let deleted = orphan_pods(context, observed).await;
+            remembered.remade_set = deleted.is_ok();
             note_resize(observed, remembered, deleted)
         }
         Act::DeleteLost { claim: name, loss } => {
@@ -88,9 +89,11 @@ pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Re
             if force_delete(context, &namespace, member(observed, pod)?).await? {
                 tracing::info!(namespace, "{act}");
                 let cluster = observed.cluster.as_ref();
-                context
-                    .event(cluster, EventType::Warning, "NodeGone", "DeletePod", act.to_string())
-                    .await;
+                let note = format!(
+                    "{act}. Kubernetes detaches a network volume from a deleted node only after six minutes: to avoid that wait, taint a \
+                     node that is off with node.kubernetes.io/out-of-service before you delete it"
+                );
+                context.event(cluster, EventType::Warning, "NodeGone", "DeletePod", note).await;
             }
             Ok(())
         }
@@ -144,18 +147,19 @@ fn written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
 /// Under the claim's version: a person may have asked for more in the meantime.
 async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) -> Result<(), Error> {
     let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::text(to));
-    let is_automatic = observed.cluster.spec.storage.size.bytes().is_ok_and(|stated| stated < to);
+    let volumes = Volumes::of(observed);
+    let is_automatic = volumes.size < to && to == growth::target(&volumes);
     let patch = json!({
         "metadata": {
             "resourceVersion": claim.resource_version(),
-            "annotations": { ANNOTATION_GROWN_TO: is_automatic.then_some(&size) },
+            "annotations": { ANNOTATION_GROWN_TO: is_automatic.then_some(&size), ANNOTATION_REQUESTED: &size },
         },
         "spec": { "resources": { "requests": { "storage": size } } },
     });
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
     let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
-    if written(patched, format!("expand the volume claim {name} to {size}"))? {
-        tracing::info!(namespace, name, size, "a volume claim asks for more");
+    if written(patched, format!("resize the volume claim {name} to {size}"))? {
+        tracing::info!(namespace, name, size, "changed the request of a volume claim");
     }
     Ok(())
 }

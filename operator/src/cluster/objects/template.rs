@@ -8,8 +8,7 @@ use std::sync::LazyLock;
 use kvfleet_crds::{KvClusterSpec, cluster::Template};
 use serde_json::{Map, Value, json};
 
-use super::pod::spec_hash;
-use crate::cluster::validate::Validated;
+use crate::cluster::{shape::spec_hash, validate::Validated};
 
 /// The fields of a spec that a failed rollout does not take back. A new field is recorded unless it is named here.
 const NOT_OF_PODS: [&str; 13] = [
@@ -42,7 +41,7 @@ pub fn record(validated: &Validated) -> Template {
     let mut fields = fields(&validated.spec);
     fields.retain(|name, value| !NOT_OF_PODS.contains(&name.as_str()) && DEFAULTS.get(name) != Some(value));
     Template {
-        hash: spec_hash(validated),
+        hash: spec_hash(&validated.spec, &validated.image),
         image: validated.image.clone(),
         pull_policy: validated.image_pull_policy.clone(),
         fields: Value::Object(fields).to_string(),
@@ -63,7 +62,7 @@ pub fn restore(validated: &Validated, template: &Template) -> Option<Validated> 
         image_pull_policy: template.pull_policy.clone(),
         ..validated.clone()
     };
-    (spec_hash(&restored) == template.hash).then_some(restored)
+    (spec_hash(&restored.spec, &restored.image) == template.hash).then_some(restored)
 }
 
 #[cfg(test)]

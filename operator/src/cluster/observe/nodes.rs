@@ -41,6 +41,8 @@ pub struct Remembered {
     pub generation: Option<i64>,
     /// Before this, leadership is not moved off a cordoned node again.
     pub next_handover: Option<Instant>,
+    /// Whether the operator itself has deleted the StatefulSet, and has yet to create it again.
+    pub remade_set: bool,
 }
 
 pub async fn look(context: &Context, observed: &Observed, remembered: &mut Remembered) -> Surroundings {

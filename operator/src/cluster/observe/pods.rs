@@ -4,21 +4,30 @@
 
 use std::net::SocketAddr;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
 use kvfleet_crds::{
     cluster::Formation,
-    names::{ANNOTATION_SPEC_HASH, LABEL_ROLE, ROLE_PRIMARY},
+    names::{ANNOTATION_SPEC_HASH, LABEL_ROLE, NODE_APPLICATION, ROLE_PRIMARY},
 };
 
 use super::{
     Observed, SeenPod,
     pod_state::{PodState, never_ran, never_ready},
 };
-use crate::{cluster::shard::shard, runtime::admin_clients::is_ready};
+use crate::{
+    cluster::{shape::spec_hash, shard::shard},
+    runtime::admin_clients::is_ready,
+};
 
 /// On a pod: it was made from a template that was edited by hand, so it is of no spec, whatever its hash says.
 pub const ANNOTATION_EDITED: &str = "kvfleet.dev/edited-template";
+/// On a pod and its template: the image as the operator wrote it, before admission.
+pub const ANNOTATION_IMAGE: &str = "kvfleet.dev/image";
+/// On a pod and its template: `resources` and `replication` as they were spelled in the spec. Absent while both are the defaults.
+pub const ANNOTATION_AMOUNTS: &str = "kvfleet.dev/amounts";
+/// On a pod: `kubectl rollout restart` has asked for its restart.
+pub const ANNOTATION_RESTART: &str = "kvfleet.dev/restart-requested";
 
 pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
@@ -35,11 +44,10 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         address,
         ready: is_ready(pod),
-        image: pod
-            .spec
-            .iter()
-            .flat_map(|spec| &spec.containers)
-            .find_map(|container| container.image.clone()),
+        image: pod.annotations().get(ANNOTATION_IMAGE).cloned(),
+        container_image: pod.spec.as_ref().and_then(container_image),
+        amounts: pod.annotations().get(ANNOTATION_AMOUNTS).cloned(),
+        restart_requested: pod.annotations().contains_key(ANNOTATION_RESTART),
         labelled_primary: pod.labels().get(LABEL_ROLE).is_some_and(|role| role == ROLE_PRIMARY),
         spec_hash: pod.annotations().get(ANNOTATION_SPEC_HASH).filter(|_| !is_edited).cloned(),
         config_maps: volumes
@@ -48,7 +56,32 @@ pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
     }
 }
 
-/// Whether the pod has to be restarted: it was made from another spec than one of this hash, or before the moment that the spec names. One that
+/// The image of the member's container, wherever admission has put sidecars.
+pub fn container_image(spec: &PodSpec) -> Option<String> {
+    let member = spec.containers.iter().find(|container| container.name == NODE_APPLICATION);
+    member?.image.clone()
+}
+
+/// The image of the template that a pod was created from. Without the annotation, an image counts only if it gives the pod's hash.
+pub fn template_image<'a>(observed: &'a Observed, pod: &'a SeenPod) -> Option<&'a str> {
+    if let Some(image) = &pod.image {
+        return Some(image);
+    }
+    let (hash, status) = (pod.spec_hash.as_ref()?, shard(&observed.status));
+    let last_good = status.and_then(|status| status.rollout.as_ref()?.last_good.as_ref());
+    if let Some(good) = last_good.filter(|good| good.hash == *hash) {
+        return Some(&good.image);
+    }
+    let candidates = [
+        pod.container_image.as_deref(),
+        observed.set.as_ref().and_then(|set| set.image.as_deref()),
+        status.and_then(|status| status.image.as_deref()),
+    ];
+    let mut candidates = candidates.into_iter().flatten();
+    candidates.find(|image| spec_hash(&observed.cluster.spec, image) == *hash)
+}
+
+/// Whether the pod has to be restarted: that was requested, or it was made from another spec than one of this hash, or before the moment that the spec names. One that
 /// is still to come asks for nothing yet.
 pub fn is_outdated(observed: &Observed, pod: &SeenPod, spec_hash: &str) -> bool {
     let asked = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
@@ -56,7 +89,7 @@ pub fn is_outdated(observed: &Observed, pod: &SeenPod, spec_hash: &str) -> bool 
     // A pod that has failed gets another try when the spec changes, also in a field that the hash leaves out.
     let restart = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.restarting.as_ref());
     let is_retried = !pod.ready && restart.is_some_and(|restart| restart.uid == pod.uid);
-    pod.spec_hash.as_deref() != Some(spec_hash) || asked.is_some_and(is_older) || is_retried
+    pod.spec_hash.as_deref() != Some(spec_hash) || asked.is_some_and(is_older) || is_retried || pod.restart_requested
 }
 
 /// Whether members run with the Secrets: pods outlive a StatefulSet that is deleted without them. Those that are there before this
@@ -66,25 +99,25 @@ pub fn has_members(observed: &Observed) -> bool {
     observed.has_set || (is_begun && observed.all_members().any(|member| member.seen.is_some()))
 }
 
-/// The image that a majority of the ready members run, or ran when there were any; none while no member has ever been ready. It is recorded
-/// in status and nowhere else: an annotation goes with its object, and says what was applied, not what came up.
+/// The image that a majority of the ready members run, or ran when there were any; none while no member has ever been ready. Status
+/// records it: the StatefulSet may be deleted, and says what was applied, not what came up.
 pub fn running_image(observed: &Observed) -> Option<String> {
     let ready = observed
         .members
         .iter()
         .filter_map(|member| member.seen.as_ref())
         .filter(|pod| pod.ready);
-    let images: Vec<&str> = ready.filter_map(|pod| pod.image.as_deref()).collect();
+    let images: Vec<Option<&str>> = ready.map(|pod| template_image(observed, pod)).collect();
     let majority = images
         .iter()
         .find(|image| images.iter().filter(|other| other == image).count() * 2 > images.len());
     let recorded = || shard(&observed.status)?.image.clone();
-    majority.map(|image| (*image).to_owned()).or_else(recorded)
+    majority.and_then(|image| image.map(str::to_owned)).or_else(recorded)
 }
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_crds::cluster::ShardStatus;
+    use kvfleet_crds::cluster::{ShardStatus, Template};
 
     use super::*;
     use crate::cluster::fixtures::{observed, pod};
@@ -126,6 +159,43 @@ mod tests {
         ] {
             assert_eq!(running_image(&seen(recorded, pods)).as_deref(), expected, "{recorded:?} {pods:?}");
         }
+    }
+
+    #[test]
+    fn an_image_that_admission_wrote_is_not_taken_for_the_running_one() {
+        let original = "example.org/kvnode:0.9.0";
+        let hash = spec_hash(&observed("{storage: {size: 1Gi}}").cluster.spec, original);
+        let admitted = |annotations: &str, image: &str| {
+            let pod = format!(
+                "{{metadata: {{annotations: {{kvfleet.dev/spec-hash: '{hash}', {annotations}}}}}, \
+                 spec: {{containers: [{{name: proxy, image: 'proxy:1'}}, {{name: kvnode, image: '{image}'}}]}}, \
+                 status: {{conditions: [{{type: Ready, status: 'True'}}]}}}}"
+            );
+            let mut observed = seen(None, [None; 3]);
+            for member in &mut observed.members {
+                member.seen = Some(see(&serde_yaml::from_str(&pod).unwrap(), None));
+            }
+            observed
+        };
+        let rewritten = "mirror.example/kvnode:0.9.0@sha256:ab";
+        let annotated = admitted(&format!("{ANNOTATION_IMAGE}: '{original}'"), rewritten);
+        assert_eq!(running_image(&annotated).as_deref(), Some(original));
+
+        // Pods of an operator that wrote no annotation.
+        assert_eq!(running_image(&admitted("", original)).as_deref(), Some(original));
+        let mut observed = admitted("", rewritten);
+        assert_eq!(running_image(&observed), None);
+        observed.status.shards[0].image = Some(rewritten.to_owned());
+        observed.set.insert(Default::default()).image = Some(original.to_owned());
+        assert_eq!(running_image(&observed).as_deref(), Some(original));
+        observed.set = None;
+        observed.status.shards[0].rollout.insert(Default::default()).last_good = Some(Template {
+            hash: hash.clone(),
+            image: original.to_owned(),
+            pull_policy: String::new(),
+            fields: String::new(),
+        });
+        assert_eq!(running_image(&observed).as_deref(), Some(original));
     }
 
     #[test]

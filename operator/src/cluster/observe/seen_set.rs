@@ -4,12 +4,16 @@
 
 use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
 use kube::Api;
-use kvfleet_crds::names::MANAGER;
+use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
 
+use super::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image};
 use crate::{
     error::Error,
     runtime::{context::Context, key::Key},
 };
+
+/// The annotation that `kubectl rollout restart` puts into a pod template.
+pub const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 #[derive(Clone, Debug, Default)]
 pub struct SeenSet {
@@ -21,24 +25,43 @@ pub struct SeenSet {
     pub claim_size: Option<String>,
     /// Whether its spec has fields that the operator did not apply. Applying again would leave them there.
     pub edited: bool,
+    /// The value of [`ANNOTATION_RESTARTED_AT`], if another manager than the operator has set it.
+    pub restarted_at: Option<String>,
+    /// The hash in its pod template.
+    pub spec_hash: Option<String>,
+    /// The image in its pod template. Admission may have rewritten it, if an operator that wrote no annotation applied the set.
+    pub image: Option<String>,
+    /// The value of [`ANNOTATION_AMOUNTS`] in its pod template.
+    pub amounts: Option<String>,
 }
 
 impl SeenSet {
     pub fn of(set: &StatefulSet) -> Self {
         let spec = set.spec.as_ref();
         let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
-        let is_edit = |entry: &ManagedFieldsEntry| {
-            let is_applied = entry.manager.as_deref() == Some(MANAGER) && entry.operation.as_deref() == Some("Apply");
-            let fields = entry.fields_v1.as_ref().and_then(|fields| fields.0.get("f:spec")?.as_object());
-            !is_applied && fields.is_some_and(|fields| fields.keys().any(|field| field != "f:replicas"))
-        };
+        let is_applied =
+            |entry: &ManagedFieldsEntry| entry.manager.as_deref() == Some(MANAGER) && entry.operation.as_deref() == Some("Apply");
+        let others = set.metadata.managed_fields.iter().flatten().filter(|entry| !is_applied(entry));
+        let edits: Vec<_> = others.filter_map(|entry| entry.fields_v1.as_ref()?.0.get("f:spec")).collect();
+        let restart = format!(
+            "/f:template/f:metadata/f:annotations/f:{}",
+            ANNOTATION_RESTARTED_AT.replace('/', "~1")
+        );
+        let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
         SeenSet {
             uid: set.metadata.uid.clone(),
             generation: set.metadata.generation,
             deleting: set.metadata.deletion_timestamp.is_some(),
             replicas: spec.and_then(|spec| u32::try_from(spec.replicas?).ok()).unwrap_or_default(),
             claim_size: claim.and_then(|claim| Some(claim.resources.as_ref()?.requests.as_ref()?.get("storage")?.0.clone())),
-            edited: set.metadata.managed_fields.iter().flatten().any(is_edit),
+            edited: edits
+                .iter()
+                .filter_map(|fields| fields.as_object())
+                .any(|fields| fields.keys().any(|field| field != "f:replicas")),
+            restarted_at: annotation(ANNOTATION_RESTARTED_AT).filter(|_| edits.iter().any(|fields| fields.pointer(&restart).is_some())),
+            spec_hash: annotation(ANNOTATION_SPEC_HASH),
+            image: annotation(ANNOTATION_IMAGE).or_else(|| container_image(spec?.template.spec.as_ref()?)),
+            amounts: annotation(ANNOTATION_AMOUNTS),
         }
     }
 }

@@ -16,6 +16,8 @@ use crate::cluster::shard::{replicas, shard};
 
 /// On a claim: the size that `storage.autoGrow` chose. It tells that growth, which all volumes of the shard follow, from a person's.
 pub const ANNOTATION_GROWN_TO: &str = "kvfleet.dev/grown-to";
+/// On a claim: the request that the operator wrote last. The operator may lower that one, unlike a user's.
+pub const ANNOTATION_REQUESTED: &str = "kvfleet.dev/requested";
 
 #[derive(Clone, Debug, Default)]
 pub struct Volumes {
@@ -42,6 +44,8 @@ pub struct Volume {
     /// Whether status has never counted its pod: an earlier operator left it, and promised that it stays.
     pub is_leftover: bool,
     pub requested: u64,
+    /// Whether the operator wrote that request.
+    pub is_own_request: bool,
     /// None unless the claim is bound.
     pub capacity: Option<u64>,
     /// See [`ANNOTATION_GROWN_TO`]; 0 without it.
@@ -137,10 +141,16 @@ fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     let phase = status.and_then(|status| status.phase.as_deref());
     let requests = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
     let requested = bytes(requests).unwrap_or_default();
-    let grown_to = claim
-        .annotations()
-        .get(ANNOTATION_GROWN_TO)
-        .and_then(|text| quantity::parse(text).ok());
+    let annotated = |key: &str| claim.annotations().get(key).and_then(|text| quantity::parse(text).ok());
+    let capacity = bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound"));
+    // An edited annotation must not order more storage than its own claim has asked for.
+    let mut grown_to = annotated(ANNOTATION_GROWN_TO).unwrap_or_default().min(requested);
+    if capacity.is_some_and(|capacity| capacity < grown_to) {
+        // Growth that has not happened yet follows a lowered maximum.
+        let policy = observed.cluster.spec.storage.auto_grow.as_ref();
+        let max = policy.and_then(|policy| policy.max.bytes().ok());
+        grown_to = max.filter(|max| Some(*max) > capacity).unwrap_or_default().min(grown_to);
+    }
     let mut conditions = status.into_iter().flat_map(|status| status.conditions.iter().flatten());
     let failed = conditions.find(|condition| condition.type_.ends_with("ResizeError") && condition.status == "True");
     let loss = match (&claim.metadata.deletion_timestamp, phase) {
@@ -154,9 +164,11 @@ fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
         in_use: member.and_then(|member| member.seen.as_ref()).is_some_and(|pod| pod.node.is_some()),
         is_leftover: most_pods.is_none_or(|most| ordinal >= most),
         requested,
-        capacity: bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound")),
-        // An edited annotation must not order more storage than its own claim has asked for.
-        grown_to: grown_to.unwrap_or_default().min(requested),
+        is_own_request: [ANNOTATION_REQUESTED, ANNOTATION_GROWN_TO]
+            .map(annotated)
+            .contains(&Some(requested)),
+        capacity,
+        grown_to,
         resize_error: failed.map(|condition| condition.message.clone().unwrap_or_else(|| condition.type_.clone())),
         loss,
         disk: report.and_then(|report| report.disk),
@@ -208,6 +220,20 @@ mod tests {
         let names = |volumes: &[Volume]| volumes.iter().map(|volume| volume.claim.clone()).collect::<Vec<_>>();
         assert_eq!(names(&seen.wanted), ["data-prod-s0-0"]);
         assert_eq!(names(&seen.surplus), ["data-prod-s0-4"]);
+    }
+
+    #[test]
+    fn automatic_growth_that_is_pending_follows_a_lowered_maximum() {
+        for (policy, agreed) in [("{max: 1Ti}", 11), ("{max: 4Gi}", 4), ("{max: 2Gi}", 1), ("null", 1)] {
+            let observed = observed(&format!("{{storage: {{size: 1Gi, autoGrow: {policy}}}}}"));
+            let text = format!(
+                "{{metadata: {{annotations: {{{ANNOTATION_GROWN_TO}: 11Gi}}}}, spec: {{resources: {{requests: {{storage: 11Gi}}}}}}, \
+                 status: {{phase: Bound, capacity: {{storage: 2Gi}}}}}}"
+            );
+            let volume = see(&observed, &Arc::new(serde_yaml::from_str(&text).unwrap()), 0);
+            assert!(volume.is_own_request);
+            assert_eq!(volume.grown_to.max(1 << 30), agreed << 30, "{policy}");
+        }
     }
 
     #[test]

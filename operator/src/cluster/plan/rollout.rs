@@ -8,7 +8,13 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
 
 use super::group::Group;
-use crate::cluster::observe::{Member, Observed, SeenPod, obstacles::Obstacle, pod_state::PodState, pods::is_outdated, volumes::Volumes};
+use crate::cluster::observe::{
+    Member, Observed, SeenPod,
+    obstacles::Obstacle,
+    pod_state::PodState,
+    pods::{is_outdated, template_image},
+    volumes::Volumes,
+};
 use crate::cluster::shard::shard;
 use crate::cluster::window::Window;
 
@@ -251,7 +257,7 @@ fn refusal(observed: &Observed, images: &[KnownImage], image: &str) -> Option<St
             .filter_map(|member| Some((member.seen.as_ref()?, member.report.as_ref()?)))
     };
     // A tag may have been moved to a newer program: what runs under it now counts too.
-    let running = reports().filter(|(pod, _)| pod.image.as_deref() == Some(image));
+    let running = reports().filter(|(pod, _)| template_image(observed, pod) == Some(image));
     let running = running.map(|(_, report)| (report.supported_levels.highest, report.format));
     let (knows_level, knows_format) = running.fold((known.highest_level, known.format), Ord::max);
     let level = reports()

@@ -3,6 +3,9 @@
 //! In: the three Secrets, and the files that each member of every shard has loaded. Out: one [`Act`]. The authority in `<cluster>-ca` is the
 //! target, however it got there. The way to it is: trust both, reissue, drop the old one, each after every member has loaded the step before.
 //! The Secrets are the only state, so any crash resumes. This rule runs beside the others: a rotation may wait for a rollout or a replacement.
+//!
+//! A bundle lists its CAs in the order in which they were added. Members report over TLS, so the way back from a CA that has broken TLS must
+//! not wait for them: see [`must_leave`].
 
 use kvfleet_api::admin::Trust;
 use kvfleet_identity::{Certificate, Pair, fingerprint};
@@ -56,15 +59,15 @@ pub fn next(evidence: &Evidence) -> Act {
     let Evidence { authority, now, .. } = evidence;
     let leaves = [&evidence.peer, &evidence.operator];
     let all_have_loaded = evidence.behind().next().is_none();
-    let old = old_authorities(evidence);
-    let trusted: Vec<Certificate> = old.iter().chain([authority]).cloned().collect();
+    let trusted = trusted_authorities(evidence);
+    let old: Vec<&Certificate> = trusted.iter().filter(|one| *one != authority).collect();
     let write = |bundle: &[Certificate], reissue| Act::Write {
         bundle: bundle.iter().map(|one| one.pem.as_str()).collect(),
         reissue,
     };
     let due = leaves.map(|leaf| match leaf.certificate() {
         Some(own) if own.is_signed_by(authority) => has_lived(&own, 1, *now),
-        Some(own) if old.iter().any(|old| own.is_signed_by(old)) => own.expires - now < LAST_CALL,
+        Some(own) if old.iter().any(|old| own.is_signed_by(old)) => own.expires - now < LAST_CALL || must_leave(&own, &trusted, evidence),
         _ => true,
     });
     let bundle: String = trusted.iter().map(|one| one.pem.as_str()).collect();
@@ -93,18 +96,28 @@ fn has_lived(certificate: &Certificate, thirds: i64, now: i64) -> bool {
     (now - certificate.issued) * 3 >= (certificate.expires - certificate.issued) * thirds
 }
 
-/// The other authorities that a member may still depend on. One that was added to a single Secret by hand is not passed on.
-fn old_authorities(evidence: &Evidence) -> Vec<Certificate> {
+/// Whether a certificate of an old CA is replaced without waiting for the members. That is safe if no peer accepts it anyway, or if the
+/// target was in the bundle before its CA: every member that trusts its CA then trusts the target too.
+fn must_leave(own: &Certificate, trusted: &[Certificate], evidence: &Evidence) -> bool {
+    let mut earlier = trusted.iter().take_while(|one| !own.is_signed_by(one));
+    let is_rollback = earlier.any(|one| *one == evidence.authority);
+    is_rollback || !trusted.iter().any(|one| own.is_valid_under(one, evidence.now))
+}
+
+/// The CAs that a member may still depend on, and the target, oldest first. One that was added to a single Secret by hand is not passed on.
+fn trusted_authorities(evidence: &Evidence) -> Vec<Certificate> {
     let leaves = [&evidence.peer, &evidence.operator];
     let bundles = leaves.map(|leaf| Certificate::all_in(&leaf.bundle).collect::<Vec<_>>());
     let is_needed = |one: &&Certificate| {
         bundles.iter().all(|bundle| bundle.is_empty() || bundle.contains(one)) || leaves.iter().any(|leaf| leaf.is_signed_by(one))
     };
-    let others = bundles.iter().flatten().filter(|one| **one != evidence.authority);
-    let mut old: Vec<Certificate> = others.filter(is_needed).cloned().collect();
-    old.sort();
-    old.dedup();
-    old
+    let mut trusted = Vec::new();
+    for one in bundles.iter().flatten().filter(is_needed).chain([&evidence.authority]) {
+        if !trusted.contains(one) {
+            trusted.push(one.clone());
+        }
+    }
+    trusted
 }
 
 impl Evidence {

@@ -70,7 +70,7 @@ impl World {
         use volumes::Act;
         match act {
             Act::AwaitGrowth { .. } | Act::AwaitSet { .. } | Act::Wait(_) => {}
-            Act::Grow { claims, to } => {
+            Act::Grow { claims, to } | Act::Lower { claims, to } => {
                 for name in claims {
                     if let Some(resources) = self.claim(name).and_then(|claim| claim.spec.as_mut()?.resources.as_mut()) {
                         resources.requests = Some([("storage".to_owned(), Quantity(quantity::text(*to)))].into());

@@ -69,7 +69,7 @@ impl World {
             Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
             Some(pod) if is_beyond => pod.deleting = true,
             Some(pod) if pod.state == PodState::Starting && !self.down.contains(&pod.uid) => {
-                pod.state = pod.image.as_deref().and_then(self.fate).unwrap_or(PodState::Running);
+                pod.state = pod.container_image.as_deref().and_then(self.fate).unwrap_or(PodState::Running);
                 pod.never_ran = pod.state != PodState::Running;
             }
             // A pod without a node keeps no deleted claim from going.
@@ -122,9 +122,12 @@ impl World {
             address: None,
             node,
             ready: false,
-            image: set.image,
+            image: set.image.clone(),
+            container_image: set.image,
+            amounts: set.seen.amounts,
+            restart_requested: false,
             labelled_primary: false,
-            spec_hash: set.hash,
+            spec_hash: set.seen.spec_hash,
             config_maps: Vec::new(),
         };
         self.pods.insert(ordinal, pod);

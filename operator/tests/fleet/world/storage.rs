@@ -1,4 +1,4 @@
-//! Provisioner and resizer: a claim is bound, and has the size that it asks for.
+//! Provisioner and resizer: a claim is bound, and has the size that it asks for. An expansion to tebibytes never ends.
 
 use std::time::Duration;
 
@@ -16,6 +16,10 @@ pub async fn provide(rest: Rest, shared: Shared, claim: Value) {
     loop {
         let size = asked(&changes.wait_for(|site| asked(site).as_ref() != Some(&given)).await.unwrap());
         let Some(size) = size else { return };
+        if size.text("").ends_with("Ti") {
+            given = size;
+            continue;
+        }
         let bound = json!({ "metadata": { "uid": claim.uid() }, "status": { "phase": "Bound", "capacity": { "storage": size } } });
         match rest.merge(&path, &bound).await {
             Ok(_) => given = size,

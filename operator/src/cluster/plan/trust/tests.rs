@@ -126,3 +126,42 @@ fn an_authority_added_to_one_secret_is_removed() {
         }
     );
 }
+
+/// Carries out every write that is due, with `signer` as the CA.
+fn write_all(evidence: &mut Evidence, signer: &Authority) {
+    evidence.authority = Certificate::all_in(&signer.pair().certificate).next().unwrap();
+    for _ in 0..4 {
+        let Act::Write { bundle, reissue } = next(evidence) else { return };
+        for (leaf, reissue) in [&mut evidence.peer, &mut evidence.operator].into_iter().zip(reissue) {
+            leaf.bundle.clone_from(&bundle);
+            if reissue {
+                leaf.pair = issue(signer, &leaf.identity);
+            }
+        }
+    }
+    panic!("the writes do not end");
+}
+
+#[test]
+fn going_back_to_the_old_ca_waits_for_no_member() {
+    let ((old, old_certificate), (new, new_certificate)) = (authority(3_650), authority(3_650));
+    let mut evidence = settled(3_650);
+    evidence.pods.clear();
+    write_all(&mut evidence, &old);
+    let is_all_of = |evidence: &Evidence, ca| evidence.peer.is_signed_by(ca) && evidence.operator.is_signed_by(ca);
+
+    // No member has confirmed the new CA, so it signs nothing, however often the Secret is switched.
+    evidence.pods = vec![("p0".to_owned(), Loaded::Silent)];
+    for signer in [&new, &old, &new] {
+        write_all(&mut evidence, signer);
+        assert!(is_all_of(&evidence, &old_certificate));
+    }
+    evidence.pods = vec![("p0".to_owned(), Loaded::Files(evidence.peer.files()))];
+    write_all(&mut evidence, &new);
+    assert!(is_all_of(&evidence, &new_certificate));
+
+    evidence.pods = vec![("p0".to_owned(), Loaded::Silent)];
+    write_all(&mut evidence, &old);
+    assert!(is_all_of(&evidence, &old_certificate));
+    assert!(evidence.peer.bundle.contains(&new_certificate.pem), "members may still use it");
+}

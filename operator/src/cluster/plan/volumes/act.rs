@@ -12,6 +12,8 @@ use crate::cluster::observe::volumes::Loss;
 pub enum Act {
     /// These claims ask for more.
     Grow { claims: Vec<String>, to: u64 },
+    /// These claims withdraw a pending request that is too large.
+    Lower { claims: Vec<String>, to: u64 },
     /// None: these claims are still too small.
     AwaitGrowth { claims: Vec<String>, to: u64 },
     /// The StatefulSet goes without its pods and is made again, because its claim template cannot be changed.
@@ -38,7 +40,9 @@ impl Act {
     /// The reason of Progressing.
     pub fn reason(&self) -> Reason {
         match self {
-            Act::Grow { .. } | Act::AwaitGrowth { .. } | Act::RemakeSet { .. } | Act::AwaitSet { .. } => Reason::RESIZING,
+            Act::Grow { .. } | Act::Lower { .. } | Act::AwaitGrowth { .. } | Act::RemakeSet { .. } | Act::AwaitSet { .. } => {
+                Reason::RESIZING
+            }
             Act::DeleteLost { .. } | Act::Evict(_) | Act::DeletePod(_) | Act::ForceDelete { .. } | Act::Wait(_) => Reason::REPLACING_MEMBER,
             Act::DeleteRetired { .. } => Reason::SCALING,
             Act::HandOver { .. } => Reason::NODE_CORDONED,
@@ -58,6 +62,12 @@ impl fmt::Display for Act {
             Act::Grow { claims, to } | Act::AwaitGrowth { claims, to } => write!(
                 formatter,
                 "expanding the volume claims {} to {}: `kubectl describe pvc` shows the storage driver's progress",
+                claims.join(", "),
+                quantity::text(*to)
+            ),
+            Act::Lower { claims, to } => write!(
+                formatter,
+                "lowering the pending request of the volume claims {} to {}",
                 claims.join(", "),
                 quantity::text(*to)
             ),

@@ -19,8 +19,28 @@ pub fn next(volumes: &Volumes) -> Option<Act> {
         return Some(Act::RemakeSet { size });
     }
     let to = target(volumes);
-    let claims = names(too_small(volumes).filter(|volume| volume.requested < to))?;
-    Some(Act::Grow { claims, to })
+    if let Some(claims) = names(too_small(volumes).filter(|volume| volume.requested < to)) {
+        return Some(Act::Grow { claims, to });
+    }
+    let to = volumes.wanted.iter().find_map(|volume| lowered(volumes, volume))?;
+    let claims = names(volumes.wanted.iter().filter(|volume| lowered(volumes, volume) == Some(to)))?;
+    Some(Act::Lower { claims, to })
+}
+
+/// The request that replaces a pending one which is too large. Kubernetes accepts only a request above the capacity, and none before 1.32.
+fn lowered(volumes: &Volumes, volume: &Volume) -> Option<u64> {
+    let (capacity, target) = (volume.capacity.filter(|_| volume.loss.is_none())?, target(volumes));
+    let is_too_small = capacity < target;
+    let (to, may_lower) = if is_too_small {
+        // Earlier operators did not annotate their requests, but gave all claims the same.
+        let is_common = volumes.wanted.iter().all(|other| other.requested == volume.requested);
+        (target, volume.is_own_request || volume.resize_error.is_some() || is_common)
+    } else {
+        // The volume is large enough, so a refusal is not retried.
+        let is_refused = volumes.surroundings.resize_refusal.is_some();
+        (capacity.saturating_add(MEBI), volume.is_own_request && !is_refused)
+    };
+    (may_lower && to < volume.requested).then_some(to)
 }
 
 /// What is not as large as it is to be.
@@ -38,7 +58,8 @@ pub fn awaited(volumes: &Volumes) -> Option<Act> {
 /// For people: why the volumes do not get there.
 pub fn failure(volumes: &Volumes) -> Option<String> {
     let to = target(volumes);
-    let is_due = template_due(volumes).is_some() || too_small(volumes).any(|volume| volume.requested < to);
+    let is_wrong = |volume: &Volume| volume.requested < to || lowered(volumes, volume).is_some();
+    let is_due = template_due(volumes).is_some() || too_small(volumes).any(is_wrong);
     let failed = |volume: &Volume| Some(format!("{} is not expanded: {}", volume.claim, volume.resize_error.as_ref()?));
     let refusal = volumes.surroundings.resize_refusal.clone().filter(|_| is_due);
     refusal.or_else(|| too_small(volumes).find_map(failed))
@@ -62,7 +83,7 @@ fn names<'a>(volumes: impl Iterator<Item = &'a Volume>) -> Option<Vec<String>> {
 }
 
 /// All members hold the same data, so all volumes follow the fullest.
-fn target(volumes: &Volumes) -> u64 {
+pub fn target(volumes: &Volumes) -> u64 {
     let needs = volumes.wanted.iter().filter_map(|volume| need(volume, volumes.auto_grow.as_ref()?));
     needs.fold(volumes.agreed_size(), u64::max)
 }
@@ -70,7 +91,9 @@ fn target(volumes: &Volumes) -> u64 {
 /// The size that a full volume grows to. It is computed from the file system that was found full, not from the claim: a report from
 /// before an expansion then asks for the same size again, not for the next.
 fn need(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
-    let capacity = volume.capacity.filter(|capacity| *capacity >= volume.requested)?;
+    let capacity = volume
+        .capacity
+        .filter(|capacity| *capacity >= volume.requested || volume.resize_error.is_some())?;
     let disk = volume.disk?;
     let (size, used) = match disk.size <= capacity {
         true => (disk.size, disk.size.saturating_sub(disk.room)),

@@ -78,7 +78,7 @@ fn waits(seen: &Evidence, words: &str) {
 }
 
 #[test]
-fn growth_goes_on_from_any_write_and_never_lowers_a_request() {
+fn growth_goes_on_from_any_write_and_never_lowers_a_users_request() {
     let mut seen = well(3);
     seen.volumes.size = 20 * GI;
     seen.volumes.wanted[2].requested = 50 * GI;
@@ -97,6 +97,61 @@ fn growth_goes_on_from_any_write_and_never_lowers_a_request() {
         volume.capacity = Some(volume.requested);
     }
     assert_eq!(plan(&seen), Step::Converged);
+}
+
+/// Claims of 10Gi that ask for 1000Gi, under a spec that was corrected to `size`.
+fn overasked(size: u64) -> Evidence {
+    let mut seen = well(3);
+    (seen.volumes.size, seen.volumes.template) = (size, Some(size));
+    for volume in &mut seen.volumes.wanted {
+        (volume.requested, volume.is_own_request) = (1_000 * GI, true);
+    }
+    seen
+}
+
+fn lower(claims: &[&str], to: u64) -> Option<Act> {
+    Some(Act::Lower { claims: names(claims), to })
+}
+
+#[test]
+fn a_pending_request_that_is_too_large_is_lowered_unless_a_user_made_it() {
+    let mut seen = overasked(20 * GI);
+    assert_eq!(act(&seen), lower(&["c0", "c1", "c2"], 20 * GI));
+    seen.volumes.wanted.iter_mut().for_each(|volume| volume.is_own_request = false);
+    assert_eq!(act(&seen), lower(&["c0", "c1", "c2"], 20 * GI), "left by an earlier operator");
+    seen.volumes.wanted[0].requested = 20 * GI;
+    seen.volumes.wanted[1].resize_error = Some("too large".to_owned());
+    assert_eq!(act(&seen), lower(&["c1"], 20 * GI));
+
+    let mut seen = overasked(20 * GI);
+    seen.volumes.wanted[0].capacity = Some(1_000 * GI);
+    assert_eq!(act(&seen), lower(&["c1", "c2"], 20 * GI), "a volume cannot shrink");
+    seen.volumes.surroundings.resize_refusal = Some("no".to_owned());
+    assert_eq!(growth::failure(&seen.volumes).as_deref(), Some("no"));
+}
+
+#[test]
+fn an_expansion_that_is_taken_back_is_lowered_as_far_as_kubernetes_allows() {
+    let (mut seen, least) = (overasked(10 * GI), 10 * GI + (1 << 20));
+    seen.volumes.wanted[1].requested = least;
+    seen.volumes.wanted[2].is_own_request = false;
+    assert_eq!(act(&seen), lower(&["c0"], least));
+    seen.volumes.surroundings.resize_refusal = Some("no".to_owned());
+    assert_eq!((plan(&seen), growth::failure(&seen.volumes)), (Step::Converged, None));
+}
+
+#[test]
+fn a_failed_expansion_does_not_stop_automatic_growth() {
+    let mut seen = well(1);
+    seen.volumes.auto_grow = Some(AutoGrow {
+        at_percent: 80,
+        by_percent: 20,
+        max: "1Ti".into(),
+    });
+    let volume = &mut seen.volumes.wanted[0];
+    (volume.requested, volume.resize_error) = (1_000 * GI, Some("too large".to_owned()));
+    volume.disk = Some(DiskRoom { size: 10 * GI, room: GI });
+    assert_eq!(act(&seen), lower(&["c0"], 12 * GI));
 }
 
 #[test]

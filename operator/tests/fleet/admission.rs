@@ -1,0 +1,54 @@
+//! Changes that admission makes to pods and StatefulSets are not read back as intent.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use crate::{
+    expected::converged,
+    fleet::{Fleet, Route},
+    objects::{Json, POD},
+    rig::webhook::{self, MIRROR},
+    run::Run,
+};
+
+async fn stays_as_it_is(run: &Run<'_>) -> Result<()> {
+    run.fixed_point(converged).await?;
+    let pod = run.get(POD, "prod-s0-0")?;
+    ensure!(pod.text("/spec/containers/0/image").starts_with(MIRROR), "the webhook did not run");
+    ensure!(run.site.borrow().starts == 3, "a member was restarted");
+    let image = run.site.borrow().cluster().text("/status/shards/0/image").to_owned();
+    ensure!(image == "example.org/kvnode:1.0.0", "status names {image}");
+    for reason in ["UpgradeAvailable", "EditReverted"] {
+        let events = run.events(reason).await?;
+        ensure!(events.is_empty(), "{events:#?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_mutating_webhook_restarts_no_member() -> Result<()> {
+    let fleet = Fleet::start(Route::Proxied).await?;
+    let runs = [Run::new(&fleet, 0).await?, Run::new(&fleet, 1).await?];
+    webhook::start(&fleet.plane.rest, &runs[1].namespace).await?;
+    for run in &runs {
+        run.create_cluster().await?;
+    }
+    for run in &runs {
+        stays_as_it_is(run).await?;
+    }
+
+    // The pods of an earlier operator do not name their image.
+    fleet.operator.kill();
+    for run in &runs {
+        for pod in ["prod-s0-0", "prod-s0-1", "prod-s0-2"] {
+            let change = json!({ "metadata": { "annotations": { "kvfleet.dev/image": null } } });
+            run.edit(POD, pod, &change).await?;
+        }
+        run.edit_cluster(json!({ "logging": { "level": "debug" } })).await?;
+    }
+    fleet.operator.start();
+    for run in &runs {
+        stays_as_it_is(run).await?;
+    }
+    Ok(())
+}

@@ -48,6 +48,8 @@ impl SeenSet {
             ANNOTATION_RESTARTED_AT.replace('/', "~1")
         );
         let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
+        // In a template of an earlier operator the request may be months old, and an upgrade must restart nothing.
+        let is_requested = annotation(ANNOTATION_IMAGE).is_some() && edits.iter().any(|fields| fields.pointer(&restart).is_some());
         SeenSet {
             uid: set.metadata.uid.clone(),
             generation: set.metadata.generation,
@@ -58,7 +60,7 @@ impl SeenSet {
                 .iter()
                 .filter_map(|fields| fields.as_object())
                 .any(|fields| fields.keys().any(|field| field != "f:replicas")),
-            restarted_at: annotation(ANNOTATION_RESTARTED_AT).filter(|_| edits.iter().any(|fields| fields.pointer(&restart).is_some())),
+            restarted_at: annotation(ANNOTATION_RESTARTED_AT).filter(|_| is_requested),
             spec_hash: annotation(ANNOTATION_SPEC_HASH),
             image: annotation(ANNOTATION_IMAGE).or_else(|| container_image(spec?.template.spec.as_ref()?)),
             amounts: annotation(ANNOTATION_AMOUNTS),
@@ -90,4 +92,29 @@ pub async fn refresh(context: &Context, key: &Key, known: &mut Option<SeenSet>) 
         .as_ref()
         .map(SeenSet::of);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_restart_counts_only_if_another_manager_requested_it_of_this_operator() {
+        for (manager, operation, other_annotation, expected) in [
+            ("kubectl-rollout", "Update", ANNOTATION_IMAGE, Some("now")),
+            ("kubectl-rollout", "Update", ANNOTATION_SPEC_HASH, None),
+            (MANAGER, "Apply", ANNOTATION_IMAGE, None),
+        ] {
+            let owned = json!({ "f:annotations": { format!("f:{ANNOTATION_RESTARTED_AT}"): {} } });
+            let fields = json!({ "f:spec": { "f:template": { "f:metadata": owned } } });
+            let set = json!({
+                "metadata": { "managedFields": [{ "manager": manager, "operation": operation, "fieldsV1": fields }] },
+                "spec": { "template": { "metadata": { "annotations": { ANNOTATION_RESTARTED_AT: "now", other_annotation: "x" } } } },
+            });
+            let seen = SeenSet::of(&serde_json::from_value(set).unwrap());
+            assert_eq!(seen.restarted_at.as_deref(), expected, "{manager} {other_annotation}");
+        }
+    }
 }

@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 use kvfleet_crds::{KvClusterSpec, cluster::Template};
 use serde_json::{Map, Value, json};
 
-use crate::cluster::{shape::spec_hash, validate::Validated};
+use crate::cluster::shape::spec_hash;
+use crate::cluster::validate::Validated;
 
 /// The fields of a spec that a failed rollout does not take back. A new field is recorded unless it is named here.
 const NOT_OF_PODS: [&str; 13] = [

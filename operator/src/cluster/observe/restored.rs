@@ -1,6 +1,6 @@
 //! The image of a restored cluster, whose status is gone and whose pods are not ready yet.
 
-use super::{Observed, claims};
+use super::{Observed, claims, pods::template_image};
 
 /// Returns the image of a pod that was restored beside formed volumes, so that a restore is neither an upgrade nor a downgrade. After an
 /// edit of the spec it returns none: the pods may then be of a tag that never came up.
@@ -9,7 +9,7 @@ pub fn image(observed: &Observed) -> Option<String> {
         return None;
     }
     let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
-    pods.find(|pod| !pod.deleting)?.image.clone()
+    template_image(observed, pods.find(|pod| !pod.deleting)?).map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -18,8 +18,22 @@ mod tests {
 
     use crate::cluster::{
         fixtures::{claim, config, observed, pod},
+        shape::spec_hash,
         validate::validate,
     };
+
+    #[test]
+    fn a_restored_pod_of_an_earlier_operator_gives_its_image_unless_admission_rewrote_it() {
+        let old = "example.org/kvnode:0.9.0";
+        for (in_container, expected) in [(old, Some(old)), ("mirror.example/kvnode:0.9.0", None)] {
+            let mut observed = observed("{storage: {size: 1Gi}}");
+            observed.claims = vec![claim("data-prod-s0-0", Some("id"), true)];
+            let mut pod = pod(&spec_hash(&observed.cluster.spec, old));
+            pod.container_image = Some(in_container.to_owned());
+            observed.members[0].seen = Some(pod);
+            assert_eq!(super::image(&observed).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn a_restored_cluster_keeps_the_image_of_its_pods() {

@@ -138,7 +138,7 @@ const MIN_REVISION: Parameter = number(
 );
 const TTL: Parameter = text(
     "ttl",
-    "How long the record lives: seconds, or a duration such as 90s or 1h30m; 0 = it never expires.",
+    "How long the record lives: seconds, or a duration such as 90s, 1.5h or 7d; 0 = it never expires.",
 );
 const EXPIRES_AT: Parameter = text(
     "expires_at",

@@ -694,16 +694,16 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.historyRetention must be a duration from 1m to 168h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                    - message: 'expiry.historyRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                   idempotencyRetention:
                     default: 10m
                     description: 'How long a request with an `Idempotency-Key` is remembered, from 1s to 24h: sent again within this time it gets the first answer and changes nothing. Default 10m.'
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.idempotencyRetention must be a duration from 1s to 24h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('24h')
+                    - message: 'expiry.idempotencyRetention must be a duration from 1s to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('24h')))
                   sweepInterval:
                     default: 1s
                     description: |-
@@ -713,8 +713,8 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.sweepInterval must be a duration from 100ms to 24h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('24h')
+                    - message: 'expiry.sweepInterval must be a duration from 100ms to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('100ms')) && n <= int(duration('24h')))
                   tombstoneRetention:
                     default: 24h
                     description: |-
@@ -724,8 +724,8 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.tombstoneRetention must be a duration from 1m to 168h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                    - message: 'expiry.tombstoneRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                 type: object
               image:
                 description: |-
@@ -825,31 +825,32 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.longPoll must be a duration from 1s to 5m, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('5m')
+                    - message: 'limits.longPoll must be a duration from 1s to 5m, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('5m')))
                   maxRequestTimeout:
                     default: 60s
                     description: The longest time a request may ask for with `KV-Timeout`, from 10ms to 60s. Default 60s.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.maxRequestTimeout must be a duration from 10ms to 60s, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10ms') && duration(self) <= duration('60s')
+                    - message: 'limits.maxRequestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('60s')))
                   requestTimeout:
                     default: 5s
                     description: How long a request may take if it sends no `KV-Timeout`, from 10ms to 60s. Default 5s.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.requestTimeout must be a duration from 10ms to 60s, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10ms') && duration(self) <= duration('60s')
+                    - message: 'limits.requestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('60s')))
                   scanBytes:
                     default: 1Mi
                     description: How many bytes a page of a scan holds at most, from 1Ki to 8Mi. Default 1Mi.
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                    - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                   scanItems:
                     default: 100
                     description: How many records a page of a scan holds when the request names no `limit`, from 1 to 1000. Default 100.
@@ -861,7 +862,7 @@ spec:
                 x-kubernetes-validations:
                 - fieldPath: .requestTimeout
                   message: 'limits.requestTimeout must not be longer than limits.maxRequestTimeout: lower the one or raise the other'
-                  rule: '!has(self.requestTimeout) || !has(self.maxRequestTimeout) || !self.requestTimeout.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.maxRequestTimeout.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.requestTimeout) <= duration(self.maxRequestTimeout)'
+                  rule: '!has(self.requestTimeout) || !has(self.maxRequestTimeout) || !self.requestTimeout.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.maxRequestTimeout.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.requestTimeout.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.requestTimeout.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.requestTimeout.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.maxRequestTimeout.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.maxRequestTimeout.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.maxRequestTimeout.find(''([0-9.]+(ms|s|m|h))*$''))))'
               logging:
                 default:
                   format: json
@@ -950,8 +951,8 @@ spec:
                         maxLength: 32
                         type: string
                         x-kubernetes-validations:
-                        - message: 'maintenance.window.duration must be a duration from 1m to 168h, written as numbers with units: 500ms, 30s, 1h30m'
-                          rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                        - message: 'maintenance.window.duration must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                          rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                       schedule:
                         description: 'When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT` is 02:00 each Saturday.'
                         maxLength: 128
@@ -959,6 +960,12 @@ spec:
                         x-kubernetes-validations:
                         - message: 'maintenance.window.schedule must be five cron fields (minute, hour, day of the month, month, day of the week): 0 2 * * SAT'
                           rule: self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')
+                        - message: maintenance.window.schedule must have minutes 0-59, hours 0-23, days 1-31, months 1-12 or JAN-DEC, and days of the week 0-7 or SUN-SAT, each as *, a value, a range or a list, with an optional /step
+                          optionalOldSelf: true
+                          rule: '!self.matches(''^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$'') || self.matches(r''(?i)^(\*|(0*[1-5]?\d)(-(0*[1-5]?\d))?)(/0*[1-9]\d*)?(,(\*|(0*[1-5]?\d)(-(0*[1-5]?\d))?)(/0*[1-9]\d*)?)* +(\*|(0*(1?\d|2[0-3]))(-(0*(1?\d|2[0-3])))?)(/0*[1-9]\d*)?(,(\*|(0*(1?\d|2[0-3]))(-(0*(1?\d|2[0-3])))?)(/0*[1-9]\d*)?)* +(\*|(0*([1-9]|[12]\d|3[01]))(-(0*([1-9]|[12]\d|3[01])))?)(/0*[1-9]\d*)?(,(\*|(0*([1-9]|[12]\d|3[01]))(-(0*([1-9]|[12]\d|3[01])))?)(/0*[1-9]\d*)?)* +(\*|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9]\d*)?(,(\*|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9]\d*)?)* +(\*|(0*[0-7]|sun|mon|tue|wed|thu|fri|sat)(-(0*[0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9]\d*)?(,(\*|(0*[0-7]|sun|mon|tue|wed|thu|fri|sat)(-(0*[0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9]\d*)?)*$'') || (oldSelf.hasValue() && oldSelf.value() == self)'
+                        - message: 'maintenance.window.schedule never opens, because its months do not have that day: choose a date that exists'
+                          optionalOldSelf: true
+                          rule: '!self.matches(r''(?i)^\S+ +\S+ +(3[01]([-,]3[01])* +(0?2|feb)|31 +(0?[2469]|11|feb|apr|jun|sep|nov)(,(0?[2469]|11|feb|apr|jun|sep|nov))*) +\*'') || (oldSelf.hasValue() && oldSelf.value() == self)'
                       timeZone:
                         description: The IANA time zone of the schedule, such as Europe/Berlin. Default UTC.
                         maxLength: 64
@@ -1077,10 +1084,98 @@ spec:
                     description: |-
                       Whether a NetworkPolicy is made. Default true.
 
-                      It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other and to DNS.
+                      It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other, to DNS and to the collector of `otlp`.
                     type: boolean
                   metricsFrom:
                     description: 'Who may connect to the metrics port, as `from` in a NetworkPolicy. Default: the cluster''s namespace.'
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          properties:
+                            cidr:
+                              description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              type: string
+                            except:
+                              description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: |-
+                            namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
+
+                            If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                        podSelector:
+                          description: |-
+                            podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
+
+                            If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    type: array
+                  otlpTo:
+                    description: 'Where members may connect on the port of `otlp.endpoint`, as `to` in a NetworkPolicy. Default: any address.'
                     items:
                       description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:
@@ -1173,6 +1268,40 @@ spec:
                   type: string
                 description: 'Labels that a node must have for a member to run on it, beside `kubernetes.io/os: linux`. Default: none.'
                 type: object
+              otlp:
+                description: |-
+                  An OpenTelemetry collector that members send their metrics and the spans of sampled requests to. Default: none.
+
+                  A change restarts the members one by one. A change to the content of its Secrets does not.
+                properties:
+                  caSecretName:
+                    description: A Secret in the cluster's namespace whose key `ca.crt` holds the authorities to trust, as PEM. Required with https.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'otlp.caSecretName must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                      rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                  endpoint:
+                    description: 'The base URL for OTLP over HTTP, with its port: `http://collector.monitoring:4318`. Required.'
+                    maxLength: 512
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'otlp.endpoint must be an http or https URL with a port, and without /v1/traces or /v1/metrics: http://collector.monitoring:4318'
+                      rule: self.matches(r'^https?://([-.\w]+|\[[:.0-9a-fA-F]+\]):[1-9]\d{0,4}(/[-.\w/~%]*)?$') && isURL(self) && int(url(self).getPort()) <= 65535 && !self.matches('/v1/(traces|metrics)/*$')
+                  headersSecretName:
+                    description: 'A Secret in the cluster''s namespace whose key `headers` holds headers to send, one `Name: value` per line. Default: none.'
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'otlp.headersSecretName must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                      rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                required:
+                - endpoint
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .caSecretName
+                  message: otlp.caSecretName is required with an https endpoint, because the image trusts no authority, and has no meaning with http
+                  rule: self.endpoint.startsWith('https:') == has(self.caSecretName)
               podAnnotations:
                 additionalProperties:
                   type: string
@@ -1389,10 +1518,11 @@ spec:
                       Messages between members of this size or more are compressed, from 0 (none) to 32Mi. Default 4Ki.
 
                       This saves network and costs processor time. A message that would not become smaller is sent as it is.
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''32Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''32Mi'')) <= 0)'
+                    - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''32Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''32Mi'')) <= 0)'
                   electionTimeout:
                     default: 900ms
                     description: |-
@@ -1402,16 +1532,16 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'replication.electionTimeout must be a duration from 100ms to 60s, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('60s')
+                    - message: 'replication.electionTimeout must be a duration from 100ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('100ms')) && n <= int(duration('60s')))
                   heartbeatInterval:
                     default: 75ms
                     description: How often the leader sends a heartbeat to the other members, from 10ms to 10s. Default 75ms.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'replication.heartbeatInterval must be a duration from 10ms to 10s, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10ms') && duration(self) <= duration('10s')
+                    - message: 'replication.heartbeatInterval must be a duration from 10ms to 10s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('10s')))
                   maxBatch:
                     default: 4096
                     description: |-
@@ -1426,7 +1556,7 @@ spec:
                 x-kubernetes-validations:
                 - fieldPath: .electionTimeout
                   message: 'replication.electionTimeout must be at least six heartbeats, or members would stand for election whenever one is late: raise electionTimeout or lower heartbeatInterval'
-                  rule: '!self.heartbeatInterval.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.electionTimeout.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.electionTimeout) >= duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval) + duration(self.heartbeatInterval)'
+                  rule: '!self.heartbeatInterval.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.electionTimeout.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.electionTimeout.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.electionTimeout.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.electionTimeout.find(''([0-9.]+(ms|s|m|h))*$'')))) >= 6 * (168 * int(duration(''0'' + self.heartbeatInterval.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.heartbeatInterval.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.heartbeatInterval.find(''([0-9.]+(ms|s|m|h))*$''))))'
               resources:
                 description: 'Processor and memory that each member asks for. Default: requests of 20m and 64Mi, and no limit.'
                 properties:
@@ -1620,11 +1750,12 @@ spec:
                         minimum: 15
                         type: integer
                       max:
-                        description: 'The size at which it stops: a whole quantity, at least `storage.size`. Required.'
+                        description: 'The size at which it stops: a quantity, at least `storage.size`. Required.'
+                        maxLength: 32
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                          rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                        - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                          rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                     required:
                     - max
                     type: object
@@ -1671,13 +1802,14 @@ spec:
                     type: object
                   size:
                     description: |-
-                      The size of each member's volume, at least 64Mi: a whole quantity such as `10Gi`. Required.
+                      The size of each member's volume, at least 64Mi: a quantity such as `10Gi`. Required.
 
                       A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion that did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as memory of the pod: where `resources` name no memory, the pod requests the size and 512Mi.
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                    - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                   storageClassName:
                     description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
                     maxLength: 253
@@ -1786,11 +1918,12 @@ spec:
                             minimum: 1
                             type: integer
                           maxBatchSize:
-                            description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a whole quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1814,16 +1947,18 @@ spec:
                             type: integer
                           maxMetadataSize:
                             description: 'The most metadata of one record in bytes, names and values together, from 0 to 8Ki. Default: the cluster''s, or else 1Ki.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
-                            description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1835,11 +1970,12 @@ spec:
                             minimum: 0
                             type: integer
                           storage:
-                            description: 'Bytes of keys, values and metadata together: a whole quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1851,11 +1987,12 @@ spec:
                             minimum: 1
                             type: integer
                           bytesPerSecond:
-                            description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a whole quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1874,8 +2011,8 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.default must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                              rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                              rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
                             description: |-
                               The longest life that a write may ask for, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
@@ -1884,13 +2021,13 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.max must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                              rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                              rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                         type: object
                         x-kubernetes-validations:
                         - fieldPath: .default
                           message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
-                          rule: '!has(self.default) || !has(self.max) || !self.default.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.max.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.default) <= duration(self.max)'
+                          rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
                     type: object
                   defaults:
                     description: Values for the fields that a Tenant leaves out. A default above its ceiling counts as the ceiling.
@@ -1905,11 +2042,12 @@ spec:
                             minimum: 1
                             type: integer
                           maxBatchSize:
-                            description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a whole quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -1933,16 +2071,18 @@ spec:
                             type: integer
                           maxMetadataSize:
                             description: 'The most metadata of one record in bytes, names and values together, from 0 to 8Ki. Default: the cluster''s, or else 1Ki.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
-                            description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: How much a tenant may store.
@@ -1954,11 +2094,12 @@ spec:
                             minimum: 0
                             type: integer
                           storage:
-                            description: 'Bytes of keys, values and metadata together: a whole quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: How much a tenant may send.
@@ -1970,11 +2111,12 @@ spec:
                             minimum: 1
                             type: integer
                           bytesPerSecond:
-                            description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a whole quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -1993,8 +2135,8 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.default must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                              rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                              rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
                             description: |-
                               The longest life that a write may ask for, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
@@ -2003,13 +2145,13 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.max must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                              rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                              rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                         type: object
                         x-kubernetes-validations:
                         - fieldPath: .default
                           message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
-                          rule: '!has(self.default) || !has(self.max) || !self.default.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.max.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.default) <= duration(self.max)'
+                          rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
                     type: object
                 type: object
               terminationGracePeriodSeconds:
@@ -2170,6 +2312,19 @@ spec:
               endpoint:
                 description: The address of the data port inside the Kubernetes cluster.
                 type: string
+              maintenanceWindow:
+                description: Whether `maintenance.window` is open, and when it opens next. Absent without that field.
+                properties:
+                  nextOpening:
+                    description: When the window opens next. Absent while it is open, and if it never opens, which the conditions then report.
+                    format: date-time
+                    type: string
+                  open:
+                    description: Whether members may be restarted now.
+                    type: boolean
+                required:
+                - open
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
@@ -2276,12 +2431,14 @@ spec:
                             type: string
                           storageRoom:
                             description: How much is free on its volume above the member's reserve, in the same steps. At 0 it takes no more data.
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                           storageUsed:
                             description: |-
                               How much its volume holds, in steps of 1% of the volume's size. Absent until the member is part of a group.
 
                               It is updated when it has changed by 5% of the size, or by 1% above 80%.
+                            maxLength: 32
                             x-kubernetes-int-or-string: true
                           voter:
                             description: Whether it votes.
@@ -2521,6 +2678,7 @@ spec:
                 type: string
               volumeSize:
                 description: The size of the smallest volume of the first shard. `storage.size` can be set back to it.
+                maxLength: 32
                 x-kubernetes-int-or-string: true
             type: object
         required:

@@ -12,6 +12,7 @@ mod image;
 mod inherited;
 mod monitoring;
 mod network_policy;
+mod otlp;
 mod pods;
 mod rebuild;
 mod rollout;
@@ -33,9 +34,10 @@ pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
+pub use otlp::Otlp;
 pub use pods::{MAX_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
-pub use rollout::{KnownImage, Restarting, Rollout, Stuck, Template, Window};
+pub use rollout::{KnownImage, Restarting, Rollout, Stuck, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
@@ -245,6 +247,12 @@ pub struct KvClusterSpec {
     /// How the members' metrics are collected.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub monitoring: Monitoring,
+
+    /// An OpenTelemetry collector that members send their metrics and the spans of sampled requests to. Default: none.
+    ///
+    /// A change restarts the members one by one. A change to the content of its Secrets does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub otlp: Option<Otlp>,
 
     /// Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]

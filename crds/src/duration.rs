@@ -27,6 +27,15 @@ impl Duration {
     pub fn get(&self) -> Result<time::Duration, UnitError> {
         kvfleet_units::duration::parse(&self.0)
     }
+
+    /// The same duration in the syntax that members of every release read. A text that is in that syntax already is kept as it is.
+    #[must_use]
+    pub fn portable(&self) -> Self {
+        match kvfleet_units::duration::milliseconds(&self.0) {
+            Ok(millis) if self.0.contains(['.', 'd', 'w']) => Self(kvfleet_units::duration::text(millis)),
+            _ => self.clone(),
+        }
+    }
 }
 
 impl From<&str> for Duration {

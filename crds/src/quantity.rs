@@ -23,9 +23,18 @@ impl Quantity {
     /// The number of bytes.
     ///
     /// # Errors
-    /// When the text is no whole, non-negative quantity that fits 64 bits.
+    /// When the text is no non-negative quantity that fits 64 bits.
     pub fn bytes(&self) -> Result<u64, UnitError> {
         quantity::parse(&self.0)
+    }
+
+    /// The same quantity in the syntax that members of every release read. A text that is in that syntax already is kept as it is.
+    #[must_use]
+    pub fn portable(&self) -> Self {
+        match self.bytes() {
+            Ok(bytes) if self.0.contains(['.', '+']) => bytes.into(),
+            _ => self.clone(),
+        }
     }
 }
 
@@ -74,7 +83,8 @@ impl JsonSchema for Quantity {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "x-kubernetes-int-or-string": true })
+        // The length bounds the digits that the API server parses.
+        json_schema!({ "x-kubernetes-int-or-string": true, "maxLength": 32 })
     }
 }
 

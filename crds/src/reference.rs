@@ -29,8 +29,8 @@ pub fn page(definitions: &[Value]) -> String {
     let mut page = String::from(
         "<!-- Made by crdgen from the schemas: `make fix` writes it, `make verify` compares it. -->\n\n\
          # The custom resources\n\n\
-         - A quantity is a whole number of bytes, with a unit if you like: `65536`, `64Ki`, `10Gi`.\n\
-         - A duration is a number with a unit: `500ms`, `30s`, `1h30m`.\n\
+         - A quantity is a whole number of bytes, or a number with a unit: `65536`, `64Ki`, `1.5Gi`. It is rounded up to whole bytes.\n\
+         - A duration is numbers with the units `w`, `d` (24 hours), `h`, `m`, `s` or `ms`, largest first: `500ms`, `1.5h`, `1d12h`.\n\
          - The API server refuses unknown fields. If you break a rule, it answers with the message given here.\n\
          - `kubectl explain kvcluster.spec` shows the same descriptions.\n",
     );

@@ -8,13 +8,21 @@ use kube::core::{Reason, Rule};
 /// The rules on one place of the schema.
 pub(crate) type Rules = Vec<Rule>;
 
-/// What a Kubernetes quantity of bytes looks like here: digits, then at most one unit.
+/// What a Kubernetes quantity of bytes looks like here: digits, then at most one unit, which a fraction needs.
 /// `isQuantity` says which units there are: the API server estimates a rule's cost by the length of its pattern, and refuses a CRD above a budget.
 /// `[A-k]` leaves out the units of fractions (m, n, u).
-const QUANTITY: &str = r"^\d{1,18}([A-k]\w?\d?)?$";
+const QUANTITY: &str = r"^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$";
 
-/// What a duration looks like.
-const DURATION: &str = "^([0-9]+(ms|s|m|h))+$";
+/// The syntax of `kvfleet_units::duration`. It also matches the empty string, which is below every minimum.
+const DURATION: &str = r"^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$";
+
+/// The nanoseconds of the well-formed duration that `expression` names. CEL's `duration` knows no unit above hours, so weeks and days are
+/// read as hours and multiplied.
+fn nanoseconds(expression: &str) -> String {
+    let hours = |unit: char| format!("int(duration('0' + {expression}.find('[0-9.]+{unit}').replace('{unit}', '') + 'h'))");
+    let rest = format!("int(duration('0s' + {expression}.find('([0-9.]+(ms|s|m|h))*$')))");
+    format!("(168 * {} + 24 * {} + {rest})", hours('w'), hours('d'))
+}
 
 /// One rule with its message.
 pub(crate) fn rule(rule: &str, message: &str) -> Rules {
@@ -54,32 +62,38 @@ pub(crate) fn is_quantity(expression: &str) -> String {
     format!("isQuantity(string({expression}))")
 }
 
-/// The quantity `field` is whole, and lies between `least` and `most`.
+/// The quantity `field` is well formed, and lies between `least` and `most`.
 pub(crate) fn quantity(field: &str, least: &str, most: &str) -> Rules {
     // Each conversion to a string and each parse counts against the API server's cost budget.
     let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{least}')) >= 0 && q.compareTo(quantity('{most}')) <= 0)");
     let integer = format!("int(self) >= quantity('{least}').asInteger() && int(self) <= quantity('{most}').asInteger()");
     rule(
         &format!("type(self) == int ? {integer} : self.matches(r'{QUANTITY}') && isQuantity(self) && {parsed}"),
-        &format!("{field} must be a whole number of bytes from {least} to {most}, with a unit if you like: 65536, 64Ki, 10Gi"),
+        &format!("{field} must be a whole number of bytes from {least} to {most}, or a number with a unit: 65536, 64Ki, 1.5Gi"),
     )
 }
 
 /// The duration `field` is well formed, and lies between `least` and `most`.
 pub(crate) fn duration(field: &str, least: &str, most: &str) -> Rules {
     rule(
-        &format!("self.matches('{DURATION}') && duration(self) >= duration('{least}') && duration(self) <= duration('{most}')"),
-        &format!("{field} must be a duration from {least} to {most}, written as numbers with units: 500ms, 30s, 1h30m"),
+        &format!(
+            "self.matches(r'{DURATION}') && [{}].all(n, n >= int(duration('{least}')) && n <= int(duration('{most}')))",
+            nanoseconds("self")
+        ),
+        &format!(
+            "{field} must be a duration from {least} to {most}, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h"
+        ),
     )
 }
 
 /// `larger` is at least `times` the duration `smaller`, both always set. As in [`duration_order`], malformed ones are
 /// left to their own rules.
 pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message: &str) -> Rules {
-    // CEL cannot multiply durations, but it can add them.
-    let sum = vec![format!("duration(self.{smaller})"); times].join(" + ");
-    let ratio =
-        format!("!self.{smaller}.matches('{DURATION}') || !self.{larger}.matches('{DURATION}') || duration(self.{larger}) >= {sum}");
+    let ratio = format!(
+        "!self.{smaller}.matches(r'{DURATION}') || !self.{larger}.matches(r'{DURATION}') || {} >= {times} * {}",
+        nanoseconds(&format!("self.{larger}")),
+        nanoseconds(&format!("self.{smaller}"))
+    );
     at(larger, rule(&ratio, message))
 }
 
@@ -87,8 +101,10 @@ pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message:
 /// to the rule of its own field, so that a typing error gives one message and not two.
 pub(crate) fn duration_order(smaller: &str, larger: &str, message: &str) -> Rules {
     let order = format!(
-        "!has(self.{smaller}) || !has(self.{larger}) || !self.{smaller}.matches('{DURATION}') \
-         || !self.{larger}.matches('{DURATION}') || duration(self.{smaller}) <= duration(self.{larger})"
+        "!has(self.{smaller}) || !has(self.{larger}) || !self.{smaller}.matches(r'{DURATION}') \
+         || !self.{larger}.matches(r'{DURATION}') || {} <= {}",
+        nanoseconds(&format!("self.{smaller}")),
+        nanoseconds(&format!("self.{larger}"))
     );
     at(smaller, rule(&order, message))
 }

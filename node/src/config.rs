@@ -22,7 +22,9 @@ mod value;
 
 pub use arguments::{Arguments, CertificateArguments, DumpLogArguments, JoinTokenArguments, Subcommand};
 pub use error::{ConfigError, Source};
-pub use member::{Addresses, Config, Data, History, JoinToken, LogFormat, LogLevel, Logging, Mode, Peer, PeerPort, RaftTiming, Standalone};
+pub use member::{
+    Addresses, Config, Data, History, JoinToken, LogFormat, LogLevel, Logging, Mode, Otlp, Peer, PeerPort, RaftTiming, Standalone,
+};
 pub use reference::markdown;
 pub(crate) use scalar::Scalar;
 pub(crate) use value::is_dns_label;

@@ -10,13 +10,14 @@ mod figure;
 mod member;
 pub(crate) mod parts;
 mod ports;
-mod process;
 mod requests;
 mod server;
+mod sources;
 
 pub use figure::Figure;
+pub use kvfleet_process_metrics::resident_bytes;
 pub use member::MemberFigures;
-pub use process::resident_bytes;
 pub use requests::{Observation, Requests};
 pub(crate) use server::render;
 pub use server::{exposition, registry, router};
+pub use sources::MetricSources;

@@ -1,66 +1,70 @@
-//! Tells an OpenTelemetry collector what this member does, if one is configured: OTLP over HTTP, as JSON.
+//! Exports spans and metrics to an OpenTelemetry collector, as OTLP over HTTP with JSON.
 //!
-//! In: the spans of requests (`http`), and the figures that a scrape shows (`metrics`). Out: `POST /v1/traces` each second, `POST /v1/metrics`
-//! each quarter of a minute. Nothing waits for the collector and little is kept for it: what it does not take in time is dropped, and the
-//! log says how much. Absent: spans of requests whose callers do not record their traces, TLS (a collector is beside the member or in its cluster),
-//! and the SDK, whose exporter runs on threads without tokio.
+//! One task for each signal drives the OpenTelemetry exporter, which encodes and retries. No request waits for the collector. Nothing of this
+//! module is started without `--otlp-endpoint`.
 
-mod collector;
-mod figures;
-mod json;
+mod instruments;
 mod spans;
+mod transport;
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use prometheus_client::registry::Registry;
-use serde_json::Value;
-use tokio::{runtime::Handle, time::MissedTickBehavior};
+use opentelemetry::KeyValue;
+use opentelemetry_otlp::{ExporterBuildError, MetricExporter, Protocol, RetryPolicy, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::{Resource, trace::SpanExporter as _};
+use tokio::runtime::Handle;
 
-use collector::Collector;
-use json::{attribute, now};
-use spans::Look;
+use instruments::Instruments;
 pub use spans::{Caller, Span, Spans};
+use transport::Transport;
 
-use crate::metrics;
+use crate::{
+    config::Otlp,
+    metrics::{MetricSources, Requests},
+};
 
-/// Between two looks at the spans that wait.
-const PAUSE: Duration = Duration::from_secs(1);
-/// At each of so many looks the figures are sent too.
-const FIGURES: u32 = 15;
+/// The name of the service and of its instrumentation scope.
+const SERVICE: &str = "kvnode";
+/// No retry of a message starts later than this after its first attempt.
+const RETRY_DEADLINE: Duration = Duration::from_secs(15);
 
-/// Sends from here on, on these threads, to the collector at `host:port`. Out: where spans go.
-pub fn start(threads: &Handle, address: &str, member: &str, registry: Arc<Registry>) -> Spans {
-    let (spans, mut waiting) = spans::queue();
-    let mut collector = Collector::new(address);
-    let resource = resource(member);
-    let begun = now();
-    threads.spawn(async move {
-        let mut looks = tokio::time::interval(PAUSE);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        for look in 0_u32.. {
-            looks.tick().await;
-            let mut messages = Look::default();
-            while let Some(batch) = waiting.take(&mut messages) {
-                collector.post("/v1/traces", &spans::message(&resource, &batch)).await;
-            }
-            if look % FIGURES == 0
-                && let Ok(text) = metrics::exposition(&registry)
-            {
-                collector
-                    .post("/v1/metrics", &figures::message(&resource, &text, begun, now()))
-                    .await;
-            }
-            waiting.tell_lost();
-        }
-    });
-    spans
+/// Starts the export tasks on `runtime`, connects `requests` to them, and returns the queue for spans.
+///
+/// # Errors
+/// When an `OTEL_EXPORTER_OTLP_*` variable asks for something that this build lacks, such as compression.
+pub fn start(
+    runtime: &Handle,
+    config: &Otlp,
+    member: &str,
+    requests: &mut Requests,
+    sources: MetricSources,
+) -> Result<Spans, ExporterBuildError> {
+    let resource = Resource::builder_empty()
+        .with_service_name(SERVICE)
+        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
+        .with_attribute(KeyValue::new("service.instance.id", member.to_owned()))
+        .build();
+    let mut span_exporter = configure(SpanExporter::builder().with_http(), config, "traces").build()?;
+    span_exporter.set_resource(&resource);
+    let metric_exporter = configure(MetricExporter::builder().with_http(), config, "metrics").build()?;
+
+    let instruments = Instruments::new(resource, SERVICE, sources);
+    requests.also_record_in(instruments.meter());
+    runtime.spawn(instruments.export(metric_exporter));
+    let (spans, queue) = spans::queue();
+    runtime.spawn(queue.export(span_exporter, SERVICE));
+    Ok(spans)
 }
 
-/// Who speaks, by OpenTelemetry's names.
-fn resource(member: &str) -> Value {
-    serde_json::json!({"attributes": [
-        attribute("service.name", "kvnode"),
-        attribute("service.version", env!("CARGO_PKG_VERSION")),
-        attribute("service.instance.id", member),
-    ]})
+fn configure<B: WithExportConfig + WithHttpConfig>(builder: B, config: &Otlp, signal: &str) -> B {
+    let retries = RetryPolicy::recommended()
+        .with_max_retries(5)
+        .with_initial_delay(Duration::from_millis(250))
+        .with_max_delay(Duration::from_secs(4));
+    builder
+        .with_endpoint(format!("{}/v1/{signal}", config.endpoint))
+        .with_protocol(Protocol::HttpJson)
+        .with_timeout(RETRY_DEADLINE)
+        .with_retry_policy(retries)
+        .with_http_client(Transport::new(config.clone()))
 }

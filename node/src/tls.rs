@@ -12,6 +12,7 @@ use std::{
 
 use kvfleet_api::admin::Trust;
 use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial, fingerprint};
+use kvfleet_units::encoding::{self, EncodingError};
 use rustls::{ClientConfig, ServerConfig};
 
 /// What a TLS directory holds.
@@ -27,6 +28,14 @@ pub enum TlsError {
         path: PathBuf,
         /// The system's reason.
         source: io::Error,
+    },
+    /// The file is neither UTF-8 nor UTF-16.
+    #[error("{} {problem}", path.display())]
+    Encoding {
+        /// The file.
+        path: PathBuf,
+        /// The encoding and the remedy.
+        problem: EncodingError,
     },
     /// A file holds something else, or they do not fit together.
     #[error("{}: {source}", directory.display())]
@@ -131,7 +140,11 @@ impl Configurations {
     fn read(directory: &Path, cluster: ClusterId) -> Result<Self, TlsError> {
         let read = |name: &str| {
             let path = directory.join(name);
-            fs::read(&path).map_err(|source| TlsError::Read { path, source })
+            match fs::read(&path).map(|bytes| encoding::decode(&bytes)) {
+                Ok(Ok(text)) => Ok(text.into_bytes()),
+                Ok(Err(problem)) => Err(TlsError::Encoding { path, problem }),
+                Err(source) => Err(TlsError::Read { path, source }),
+            }
         };
         let [authority, certificate, key] = FILES.map(read);
         let unusable = |source| TlsError::Unusable {

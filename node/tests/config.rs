@@ -34,13 +34,13 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("drainDelay", "2s", Some("2h")),
     ("logLevel", "debug", Some("verbose")),
     ("logFormat", "text", Some("xml")),
-    ("otlpEndpoint", "http://collector:4318", Some("https://collector")),
+    ("otlpEndpoint", "http://collector:4318", Some("collector:4318")),
     ("members", "base=h:1,prod-s0-1=h:2,c=h:3", Some("base=h:1,b=h:2")),
-    ("bootstrap", "false", Some("yes")),
+    ("bootstrap", "false", Some("perhaps")),
     ("discover", "prod-peers.storage.svc:7400", Some("prod-peers")),
     ("joinToken", JOIN_TOKEN, Some("abc")),
     ("selfReplace", "true", Some("maybe")),
-    ("dev", "false", Some("yes")),
+    ("dev", "false", Some("perhaps")),
 ];
 
 /// The flag and the variable of a field: `--cluster-id` and `KVNODE_CLUSTER_ID` are `clusterId`.
@@ -185,6 +185,11 @@ fn what_does_not_go_together_is_explained() {
         (&[("credentialsDir", "/k")], "needs --signing-key"),
         (&[("signingKey", "/k.pem"), ("credentialsDir", "/k")], "needs --tenants"),
         (&[("heartbeatInterval", "200ms")], "at least 6 times heartbeatInterval"),
+        (&[("otlpHeadersFile", "/h")], "needs --otlp-endpoint"),
+        (
+            &[("otlpEndpoint", "http://c:4318"), ("otlpCaFile", "/ca")],
+            "needs an https --otlp-endpoint",
+        ),
         (&[("engine", "memory")], "is for a member alone"),
         (&[("dev", "true")], "clusterId: does not go together with dev"),
     ];

@@ -95,7 +95,7 @@ pub struct RunArguments {
     #[arg(long, env = "KVFLEET_METRICS_LISTEN", default_value = "[::]:8080")]
     pub metrics_listen: SocketAddr,
     /// Whether the metrics show the usage and limits of each Tenant.
-    #[arg(long, env = "KVFLEET_TENANT_METRICS", default_value_t = true, action = ArgAction::Set)]
+    #[arg(long, env = "KVFLEET_TENANT_METRICS", default_value_t = true, action = ArgAction::Set, value_parser = kvfleet_units::boolean::parse)]
     pub tenant_metrics: bool,
     /// How long a standby waits for an active replica that has fallen silent.
     #[arg(long, env = "KVFLEET_LEASE_DURATION", default_value = "12s", value_parser = lease_duration)]
@@ -323,5 +323,11 @@ mod tests {
             let error = parse(flags).unwrap_err().to_string();
             assert!(error.starts_with(text), "{error}");
         }
+    }
+
+    #[test]
+    fn flags_take_the_shared_spellings_of_booleans_and_durations() {
+        let config = parse(&["--node-image", "kvnode:1", "--tenant-metrics", "False", "--lease-duration", "1.5m"]).unwrap();
+        assert_eq!((config.tenant_metrics, config.lease_duration), (false, Duration::from_secs(90)));
     }
 }

@@ -1,6 +1,9 @@
 //! The operator's process: parses what it was told and calls the library.
 
-use std::io::Write as _;
+use std::{
+    io::{self, Read as _, Write as _},
+    path::Path,
+};
 
 use anyhow::Context as _;
 use clap::Parser;
@@ -12,6 +15,7 @@ use kvfleet_operator::{
     lift_finalizers, logging, run,
     runtime::api_client,
 };
+use kvfleet_units::encoding;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Most of what is cached is short strings, for each of which glibc takes 32 bytes; and it keeps what a burst of work has freed.
@@ -41,17 +45,15 @@ async fn main() -> anyhow::Result<()> {
     match command.unwrap_or(Command::Run) {
         Command::Run => run(Config::new(common, arguments)?, kubernetes, shutdown).await?,
         Command::Plan { filename, namespace } => {
-            let manifest = match filename.to_str() {
-                Some("-") => std::io::read_to_string(std::io::stdin()),
-                _ => std::fs::read_to_string(&filename),
-            };
-            let manifest = manifest.with_context(|| format!("cannot read {} (--filename)", filename.display()))?;
+            let name = format!("{} (--filename)", filename.display());
+            let bytes = read_file_or_stdin(&filename).with_context(|| format!("cannot read {name}"))?;
+            let manifest = encoding::decode(&bytes).map_err(|problem| anyhow::anyhow!("{name} {problem}"))?;
             let namespace = namespace.unwrap_or_else(|| kubernetes.default_namespace.clone());
             let (client, config) = (api_client::for_command(kubernetes)?, Config::for_preview(common, arguments)?);
             tokio::select! {
                 steps = preview(&client, &config, &namespace, &manifest) => {
                     let steps = steps.map_err(|error| anyhow::Error::msg(chain(&error)))?;
-                    writeln!(std::io::stdout(), "{steps}")?;
+                    writeln!(io::stdout(), "{steps}")?;
                 }
                 () = shutdown => anyhow::bail!("stopped before the plan was complete"),
             }
@@ -68,4 +70,13 @@ async fn main() -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+fn read_file_or_stdin(path: &Path) -> io::Result<Vec<u8>> {
+    if path != Path::new("-") {
+        return std::fs::read(path);
+    }
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(bytes)
 }

@@ -133,6 +133,19 @@ fn what_is_switched_off_is_not_made() -> Result<()> {
 }
 
 #[test]
+fn durations_take_fractions_and_days() -> Result<()> {
+    for (interval, for_prometheus) in [("1.5m", "90000ms"), ("1d", "1d"), ("30s", "30s")] {
+        let values = format!("--set=podMonitor.enabled=True,podMonitor.interval={interval},leaderElection.leaseDuration=1.5m");
+        let monitor = render(&[&values])?.into_iter().find(|object| kind(object) == "PodMonitor").unwrap();
+        assert_eq!(
+            monitor.data.pointer("/spec/podMetricsEndpoints/0/interval").unwrap(),
+            for_prometheus
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn a_wrong_value_is_named() {
     for (values, words) in [
         ("replica=2", "replica"),
@@ -140,6 +153,8 @@ fn a_wrong_value_is_named() {
         ("image.digest=abc", "digest"),
         ("createGlobalResources=false", "watchNamespaces"),
         ("serviceAccount.create=false", "serviceAccount.name"),
+        ("leaderElection.leaseDuration=1d", "leaseDuration"),
+        ("leaderElection.leaseDuration=2.5s", "leaseDuration"),
         ("metrics.port=8081", "health.port"),
         ("podMonitor.enabled=true,serviceMonitor.enabled=true", "choose one"),
         ("image.repository=kvfleet-operator:dev", "a tag goes into image.tag"),

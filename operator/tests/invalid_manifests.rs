@@ -15,6 +15,7 @@ use kube::{
     core::{DynamicObject, Request},
 };
 use kvfleet_crds::KvCluster;
+use kvfleet_units::{duration, quantity};
 use place::Place;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -146,5 +147,132 @@ async fn unusual_values_that_can_run_are_accepted() -> Result<()> {
         let cluster = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "prod" }, "spec": spec });
         submit(&place, &cluster).await.with_context(|| spec.to_string())?;
     }
+    Ok(())
+}
+
+/// Whether the API server accepts a KvCluster with these fields. A refusal must name `field`.
+async fn accepts(place: &Place, field: &str, mut spec: Value) -> Result<bool> {
+    if spec.get("storage").is_none() {
+        spec["storage"] = json!({ "size": "1Gi" });
+    }
+    let document = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "probe" }, "spec": spec });
+    let dry_run = PatchParams::apply("tests").dry_run().validation_strict();
+    match place.api::<KvCluster>().patch("probe", &dry_run, &Patch::Apply(&document)).await {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if status.code == 422 && status.message.contains(field) => Ok(false),
+        Err(other) => Err(other).context(document),
+    }
+}
+
+#[tokio::test]
+async fn the_schema_and_the_operator_read_durations_and_quantities_alike() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    let durations = "|7d|1w|1.5h|.5d|0.5w3.5d|6d23h59m60s|6d24h1ms|1w1ms|7.01d|1.01w|1m|59.9s|0.001d|0.0001d|30m1h|1s1s1m|60000ms|\
+                     1h1d|1d1d|0d0w|1y|1.h|1..5h|1,5h|1D|d|5|-1d|1d 1h|1000000us";
+    for text in durations.split('|') {
+        let wanted = duration::milliseconds(text).is_ok_and(|millis| (60_000..=604_800_000).contains(&millis));
+        let spec = json!({ "expiry": { "historyRetention": text } });
+        assert_eq!(accepts(&place, "historyRetention", spec).await?, wanted, "{text}");
+    }
+    let quantities =
+        "|1.5Mi|.5Mi|1.1Ki|0.9Ki|8.0Mi|8.01Mi|0.001Gi|1.5M|1.5e3|1e+06|1e6|2048|2048.5|2.Ki|.Ki|1.2.3Mi|1,5Mi|2048000m|1e-3|1.5MB";
+    for text in quantities.split('|') {
+        let wanted = quantity::parse(text).is_ok_and(|bytes| (1 << 10..=8 << 20).contains(&bytes));
+        assert_eq!(
+            accepts(&place, "scanBytes", json!({ "limits": { "scanBytes": text } })).await?,
+            wanted,
+            "{text}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn rules_between_fields_compare_days_and_fractions() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    for (default, max, wanted) in [
+        ("7d", "1w", true),
+        ("168h", "7d", true),
+        ("1.5d", "35h", false),
+        ("2w", "13d23h", false),
+    ] {
+        let spec = json!({ "tenancy": { "defaults": { "ttl": { "default": default, "max": max } } } });
+        assert_eq!(accepts(&place, "ttl.default", spec).await?, wanted, "{default} {max}");
+    }
+    for (election, wanted) in [("1.5s", true), ("1.499s", false)] {
+        let spec = json!({ "replication": { "heartbeatInterval": "0.25s", "electionTimeout": election } });
+        assert_eq!(accepts(&place, "electionTimeout", spec).await?, wanted, "{election}");
+    }
+    for (amount, wanted) in [("2Gi", true), ("1.9Gi", false)] {
+        let spec = json!({ "storage": { "size": "1.5Gi", "engine": "memory" }, "resources": { "limits": { "memory": amount } } });
+        assert_eq!(accepts(&place, "resources.limits.memory", spec).await?, wanted, "{amount}");
+    }
+    for (max, wanted) in [("1536Mi", true), ("1.4Gi", false)] {
+        let spec = json!({ "storage": { "size": "1.5Gi", "autoGrow": { "max": max } } });
+        assert_eq!(accepts(&place, "autoGrow.max", spec).await?, wanted, "{max}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_schedule_is_refused_only_if_it_cannot_open() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    let opens =
+        "0 2 * * SAT|*/15 0-23/2 1,15 jan-Jun mon-FRI|5/10 02 * * 0,7|0 0 29 2 *|0 0 31 2 MON|0 0 31 2,3 *|0 0 30,31 4 *|59  23 31 12 7";
+    let never =
+        "0 0 30 2 *|0 0 30-31 FEB *|0 0 31 4,jun,11 */2|60 * * * *|* * 0 * *|* * 32 * *|* * * 13 *|* * * * 8|*/0 * * * *|* * * * sa";
+    for (schedules, wanted) in [(opens, true), (never, false)] {
+        for schedule in schedules.split('|') {
+            let spec = json!({ "maintenance": { "window": { "schedule": schedule, "duration": "1d" } } });
+            assert_eq!(accepts(&place, "window.schedule", spec).await?, wanted, "{schedule}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_otlp_endpoint_is_a_base_url_with_a_port() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    for (otlp, wanted) in [
+        (json!({ "endpoint": "http://collector.monitoring:4318" }), true),
+        (
+            json!({ "endpoint": "https://[fd00::1]:443/otlp", "caSecretName": "ca", "headersSecretName": "a.b" }),
+            true,
+        ),
+        (json!({ "endpoint": "http://collector:70000" }), false),
+        (json!({ "endpoint": "http://collector:4318/v1/traces" }), false),
+        (json!({ "endpoint": "http://user:secret@collector:4318" }), false),
+        (json!({ "endpoint": "http://collector:4318", "caSecretName": "ca" }), false),
+        (
+            json!({ "endpoint": "http://collector:4318", "headersSecretName": "My Secret" }),
+            false,
+        ),
+    ] {
+        assert_eq!(accepts(&place, "otlp.", json!({ "otlp": otlp })).await?, wanted, "{otlp}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn plan_reads_utf16_and_names_a_legacy_encoding() -> Result<()> {
+    let place = Place::new("invalid-manifests").await?;
+    let plan = |bytes: Vec<u8>| -> Result<std::process::Output> {
+        let file = tempfile::NamedTempFile::new()?;
+        fs::write(&file, bytes)?;
+        let mut command = std::process::Command::new(std::env::var("CARGO_BIN_EXE_kvfleet-operator")?);
+        command.env("KUBECONFIG", std::env::var("KVFLEET_TEST_KUBECONFIG")?);
+        Ok(command.args(["plan", "-n", &place.namespace, "-f"]).arg(file.path()).output()?)
+    };
+    let manifest = "# Zoë\r\n{apiVersion: kvfleet.dev/v1alpha1, kind: KvCluster, metadata: {name: a}, spec: {storage: {size: 1.5Gi}}}\r\n";
+    let clean = plan(manifest.into())?;
+    ensure!(clean.status.success(), "{clean:?}");
+    let marked = format!("\u{FEFF}{manifest}");
+    assert_eq!(
+        plan(marked.encode_utf16().flat_map(u16::to_le_bytes).collect())?.stdout,
+        clean.stdout
+    );
+    assert_eq!(plan(marked.into())?.stdout, clean.stdout);
+    let latin1 = plan(manifest.chars().map(|character| u8::try_from(character).unwrap()).collect())?;
+    ensure!(String::from_utf8_lossy(&latin1.stderr).contains("Latin-1"), "{latin1:?}");
     Ok(())
 }

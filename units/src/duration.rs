@@ -1,13 +1,20 @@
-//! Lengths of time: `75ms`, `30s`, `1h30m`.
+//! Durations: `75ms`, `1h30m`, `1.5h`, `7d`, `1w2d12h`.
 //!
-//! In: text of the form `^([0-9]+(ms|s|m|h))+$`. Out: milliseconds, or what is wrong. Absent: days, fractions and signs.
+//! A duration is a sum of unsigned decimal numbers with units. Weeks and days come first, once each, which lets the CEL rules of the custom
+//! resources parse the same syntax. A day is 24 hours. Months and years have no fixed length and are refused.
 
 use std::time::Duration;
 
-use crate::UnitError;
+use crate::{UnitError, decimal::Decimal};
 
-const MALFORMED: &str = "is not a duration: write numbers with the units ms, s, m or h, such as 500ms, 30s or 1h30m";
+const MALFORMED: &str = "is not a duration: write numbers with the units w, d, h, m, s or ms, largest first, such as 500ms, 1.5h or 1d12h";
 const TOO_LONG: &str = "is too long a duration: write at most 87600h";
+
+const NANOS_PER_MILLI: u64 = 1_000_000;
+/// In milliseconds.
+const LEADING_UNITS: [(&str, u64); 2] = [("w", 604_800_000), ("d", 86_400_000)];
+/// In milliseconds. `ms` must be tried before `m`.
+const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
 /// The length of time that `text` stands for.
 ///
@@ -17,7 +24,7 @@ pub fn parse(text: &str) -> Result<Duration, UnitError> {
     milliseconds(text).map(Duration::from_millis)
 }
 
-/// The length of time that `text` stands for, in milliseconds.
+/// Parses `text` to milliseconds, rounded down. A duration above zero is at least 1 ms, because zero often means "never".
 ///
 /// # Errors
 /// As [`parse`].
@@ -29,30 +36,31 @@ pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
     let malformed = || error(MALFORMED);
     let too_long = || error(TOO_LONG);
     let mut rest = text;
-    let mut total: u64 = 0;
-    if rest.is_empty() {
-        return Err(malformed());
-    }
-    while !rest.is_empty() {
-        let unit_at = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(malformed)?;
-        let (digits, tail) = rest.split_at(unit_at);
-        if digits.is_empty() {
-            return Err(malformed());
-        }
-        // `ms` before `m`: the longer unit wins.
-        let units = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
-        let (factor, after) = units
-            .iter()
-            .find_map(|(unit, factor)| Some((*factor, tail.strip_prefix(unit)?)))
-            .ok_or_else(malformed)?;
-        let number: u64 = digits.parse().map_err(|_| too_long())?;
-        total = number
-            .checked_mul(factor)
-            .and_then(|part| total.checked_add(part))
-            .ok_or_else(too_long)?;
+    let mut leading = LEADING_UNITS.iter();
+    let (mut nanos, mut has_remainder) = (0_u128, false);
+    loop {
+        let (number, tail) = Decimal::split(rest).ok_or_else(malformed)?;
+        let strip = |(unit, factor): &(&str, u64)| Some((*factor, tail.strip_prefix(unit)?));
+        // The search consumes `leading`, so a week or a day is refused behind a smaller unit.
+        let unit = leading.find_map(strip).or_else(|| UNITS.iter().find_map(strip));
+        let (factor, after) = unit.ok_or_else(malformed)?;
+        let part = number.times(factor * NANOS_PER_MILLI).ok_or_else(too_long)?;
+        nanos = nanos.checked_add(part.floor).ok_or_else(too_long)?;
+        has_remainder |= part.has_remainder;
         rest = after;
+        if rest.is_empty() {
+            let millis = u64::try_from(nanos / u128::from(NANOS_PER_MILLI)).map_err(|_| too_long())?;
+            return Ok(millis.max(u64::from(nanos > 0 || has_remainder)));
+        }
     }
-    Ok(total)
+}
+
+/// Formats milliseconds with the largest of `h`, `m`, `s` and `ms` that divides them: 90000 is `90s`.
+#[must_use]
+pub fn text(millis: u64) -> String {
+    let exact = UNITS.iter().rfind(|(_, factor)| millis.is_multiple_of(*factor));
+    let (unit, factor) = exact.unwrap_or(&("ms", 1));
+    format!("{}{unit}", millis / factor)
 }
 
 #[cfg(test)]
@@ -72,6 +80,17 @@ mod tests {
             ("1m1ms", 60_001),
             ("1s1s", 2_000),
             ("87600h", 315_360_000_000),
+            ("30m1h", 5_400_000),
+            ("7d", 604_800_000),
+            ("1w", 604_800_000),
+            ("1w2d12h30m", 822_600_000),
+            ("1.5h", 5_400_000),
+            ("0.5d", 43_200_000),
+            (".25s", 250),
+            ("1.001s", 1_001),
+            ("90.0s", 90_000),
+            ("0.0s", 0),
+            ("0.5ms0.5ms1ms", 2),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_millis(milliseconds)), "{text}");
         }
@@ -80,7 +99,8 @@ mod tests {
     #[test]
     fn what_is_no_duration_is_refused_with_the_text() {
         for text in [
-            "", "5", "s", "ms", "1d", "1.5s", "-1s", "+1s", "1 s", "1S", "1h30", "h1", "1us", "1sm", "٣s",
+            "", "5", "s", "ms", "1y", "1M", "1.s", "1..5s", "1,5s", "1.5", "1h1d", "1d1w", "1d1d", "-1s", "+1s", "1 s", "1S", "1h30", "h1",
+            "1us", "1sm", "٣s",
         ] {
             let error = parse(text).unwrap_err();
             assert_eq!(error.problem(), MALFORMED, "{text}");
@@ -92,6 +112,28 @@ mod tests {
     fn what_does_not_fit_is_too_long() {
         for text in ["99999999999999999999s", "18446744073709551615h", "18446744073709551615ms1ms"] {
             assert_eq!(parse(text).unwrap_err().problem(), TOO_LONG, "{text}");
+        }
+    }
+
+    #[test]
+    fn parts_of_a_millisecond_round_down_but_never_to_zero() {
+        assert_eq!(milliseconds("0.30000000000000004s"), Ok(300));
+        assert_eq!(milliseconds("1.9999ms"), Ok(1));
+        assert_eq!(milliseconds("0.0001s"), Ok(1));
+        assert_eq!(milliseconds(&format!("0.{}1s", "0".repeat(60))), Ok(1));
+    }
+
+    #[test]
+    fn text_uses_the_largest_exact_unit_up_to_hours() {
+        for (millis, written) in [
+            (75, "75ms"),
+            (1_500, "1500ms"),
+            (90_000, "90s"),
+            (120_000, "2m"),
+            (604_800_000, "168h"),
+        ] {
+            assert_eq!(text(millis), written);
+            assert_eq!(milliseconds(written), Ok(millis));
         }
     }
 }

@@ -1,9 +1,11 @@
-//! Sizes and lengths of time as people write them, in a custom resource, in `node.yaml`, on a command line and in a URL.
+//! Durations, quantities, booleans and text files as people write them: in a custom resource, in `node.yaml`, on a command line or in a URL.
 //!
-//! In: text such as `64Ki` or `1h30m`. Out: a number, or what is wrong with the text and what to write. There is one parser for each, so
-//! that no place takes what another refuses. Absent: any bound on a value, and serde; those belong to the field that holds it.
+//! There is one parser for each, so that no place accepts what another refuses. Bounds and serde belong to the field that holds the value.
 
+pub mod boolean;
+mod decimal;
 pub mod duration;
+pub mod encoding;
 pub mod quantity;
 
 /// The text stands for no value.

@@ -1,17 +1,16 @@
-//! Kubernetes quantities of bytes: `16Ki`, `10Gi`, `1e9`, `1048576`.
+//! Kubernetes quantities of bytes: `16Ki`, `1.5Gi`, `1e9`, `1048576`.
 //!
-//! In: digits with at most one unit. Out: whole bytes, or what is wrong; and bytes as text. Absent: fractions, signs and the milli suffix,
-//! which make no sense for bytes and are refused.
+//! A fraction needs a unit, and is rounded up to a whole byte as in Kubernetes. Signs and the milli suffix are refused.
 
-use crate::UnitError;
+use crate::{UnitError, decimal::Decimal};
 
-const MALFORMED: &str = "is not a quantity: write a whole number of bytes with a unit if you like, such as 65536, 64Ki or 10Gi";
+const MALFORMED: &str = "is not a quantity: write a whole number of bytes, or a number with a unit, such as 65536, 64Ki, 500M or 1.5Gi";
 const TOO_LARGE: &str = "is too large: a quantity is at most 15Ei";
 
 /// The bytes that `text` stands for.
 ///
 /// # Errors
-/// When `text` is no whole, non-negative quantity that fits 64 bits.
+/// When `text` is no non-negative quantity that fits 64 bits.
 pub fn parse(text: &str) -> Result<u64, UnitError> {
     let error = |problem| UnitError {
         text: text.to_owned(),
@@ -19,12 +18,9 @@ pub fn parse(text: &str) -> Result<u64, UnitError> {
     };
     let malformed = || error(MALFORMED);
     let too_large = || error(TOO_LARGE);
-    let unit_at = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
-    let (digits, unit) = text.split_at(unit_at);
-    if digits.is_empty() {
-        return Err(malformed());
-    }
+    let (number, unit) = Decimal::split(text).ok_or_else(malformed)?;
     let factor: u64 = match unit {
+        "" if number.has_fraction() => return Err(malformed()),
         "" => 1,
         "k" => 1_000,
         "M" => 1_000_000,
@@ -41,15 +37,15 @@ pub fn parse(text: &str) -> Result<u64, UnitError> {
         exponent => {
             let power = exponent
                 .strip_prefix(['e', 'E'])
+                .map(|power| power.strip_prefix('+').unwrap_or(power))
                 .filter(|power| !power.is_empty() && power.chars().all(|c| c.is_ascii_digit()))
                 .ok_or_else(malformed)?;
             let power = power.parse().map_err(|_| too_large())?;
             10_u64.checked_pow(power).ok_or_else(too_large)?
         }
     };
-    // The digits are checked above, so the only way for this to fail is their number.
-    let number: u64 = digits.parse().map_err(|_| too_large())?;
-    number.checked_mul(factor).ok_or_else(too_large)
+    let scaled = number.times(factor).ok_or_else(too_large)?;
+    u64::try_from(scaled.floor.saturating_add(u128::from(scaled.has_remainder))).map_err(|_| too_large())
 }
 
 /// Bytes with the largest binary unit that divides them: 1073741824 is `1Gi`.
@@ -86,6 +82,14 @@ mod tests {
             ("18E", 18_000_000_000_000_000_000),
             ("12e6", 12_000_000),
             ("1E3", 1_000),
+            ("1e+06", 1_000_000),
+            ("1.5Gi", 1_610_612_736),
+            ("0.5Mi", 524_288),
+            (".5k", 500),
+            ("2.5e3", 2_500),
+            ("1.1G", 1_100_000_000),
+            ("1.1Gi", 1_181_116_007),
+            ("0.0001k", 1),
         ] {
             assert_eq!(parse(text), Ok(bytes), "{text}");
         }
@@ -94,7 +98,8 @@ mod tests {
     #[test]
     fn what_is_no_quantity_is_refused_with_the_text() {
         for text in [
-            "", "Gi", "-1", "+1", "1.5Gi", "1 Gi", "1ki", "10gi", "10KB", "10Kii", "500m", "1e", "1e-3", "0x10", "１Gi",
+            "", "Gi", "-1", "+1", "1.5", "1.Gi", "1,5Gi", "1.2.3Gi", "1 Gi", "1ki", "10gi", "10KB", "10Kii", "500m", "1e", "1e-3", "0x10",
+            "１Gi",
         ] {
             let error = parse(text).unwrap_err();
             assert_eq!(error.problem(), MALFORMED, "{text}");

@@ -11,6 +11,10 @@
 {{- if and .Values.podMonitor.enabled .Values.serviceMonitor.enabled }}
 {{- fail "podMonitor.enabled and serviceMonitor.enabled would collect every series twice: choose one" }}
 {{- end }}
+{{- $lease := include "kvfleet.milliseconds" .Values.leaderElection.leaseDuration | int64 }}
+{{- if or (lt $lease 2000) (gt $lease 300000) (mod $lease 1000) }}
+{{- fail "leaderElection.leaseDuration must be a whole number of seconds from 2s to 5m" }}
+{{- end }}
 {{- /* Values with which no pod can run. */}}
 {{- range $field, $image := dict "image" .Values.image "node.image" .Values.node.image }}
 {{- if not (regexMatch "^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/|\\[[0-9a-fA-F:]+\\](:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*(@sha256)?$" $image.repository) }}

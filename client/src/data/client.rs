@@ -98,7 +98,10 @@ impl Client {
         let directory = std::path::absolute(directory)?;
         let read = |name: &str| {
             let file = directory.join(name);
-            fs::read_to_string(&file).map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display())))
+            let bytes =
+                fs::read(&file).map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display())))?;
+            kvfleet_units::encoding::decode(&bytes)
+                .map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, format!("{} {problem}", file.display())))
         };
         let client = Self::new(read("endpoint")?.trim(), &read("token")?).map_err(io::Error::other)?;
         Ok(client.with_token_file(directory.join("token")))

@@ -29,7 +29,8 @@ impl Token {
 
     /// Reads the file again, and returns its token if that differs from the refused one.
     pub(super) async fn reload(&self, refused: &str) -> Option<Arc<str>> {
-        let text = tokio::fs::read_to_string(self.file.as_ref()?).await.ok()?;
+        let bytes = tokio::fs::read(self.file.as_ref()?).await.ok()?;
+        let text = kvfleet_units::encoding::decode(&bytes).ok()?;
         let token: Arc<str> = text.trim().into();
         if token.is_empty() || *token == *refused {
             return None;

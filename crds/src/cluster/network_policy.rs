@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct NetworkPolicy {
     /// Whether a NetworkPolicy is made. Default true.
     ///
-    /// It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other and to DNS.
+    /// It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other, to DNS and to
+    /// the collector of `otlp`.
     #[serde(default = "enabled")]
     pub enabled: bool,
 
@@ -24,6 +25,11 @@ pub struct NetworkPolicy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub metrics_from: Vec<NetworkPolicyPeer>,
+
+    /// Where members may connect on the port of `otlp.endpoint`, as `to` in a NetworkPolicy. Default: any address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub otlp_to: Vec<NetworkPolicyPeer>,
 }
 
 impl Default for NetworkPolicy {
@@ -32,6 +38,7 @@ impl Default for NetworkPolicy {
             enabled: enabled(),
             data_from: Vec::new(),
             metrics_from: Vec::new(),
+            otlp_to: Vec::new(),
         }
     }
 }

@@ -12,10 +12,7 @@ use crate::{duration::Duration, rules};
 pub struct Window {
     /// When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT`
     /// is 02:00 each Saturday.
-    #[schemars(length(max = 128), extend("x-kubernetes-validations" = rules::rule(
-        "self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')",
-        "maintenance.window.schedule must be five cron fields (minute, hour, day of the month, month, day of the week): 0 2 * * SAT",
-    )))]
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = schedule_rules()))]
     pub schedule: String,
 
     /// How long it stays open, from 1m to 168h.
@@ -26,6 +23,52 @@ pub struct Window {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub time_zone: Option<String>,
+}
+
+fn schedule_rules() -> rules::Rules {
+    let five_fields = "self.matches('^[-*/,0-9A-Za-z]+( +[-*/,0-9A-Za-z]+){4}$')";
+    let field = |value: &str| {
+        let item = format!(r"(\*|({value})(-({value}))?)(/0*[1-9]\d*)?");
+        format!("{item}(,{item})*")
+    };
+    let values = [
+        r"0*[1-5]?\d",
+        r"0*(1?\d|2[0-3])",
+        r"0*([1-9]|[12]\d|3[01])",
+        "0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec",
+        "0*[0-7]|sun|mon|tue|wed|thu|fri|sat",
+    ];
+    let in_range = values.map(field).join(" +");
+    // A day of the week that starts with `*` cannot stand in for the day of the month. The operator reports the rarer cases.
+    let short_month = "(0?[2469]|11|feb|apr|jun|sep|nov)";
+    let no_such_date = format!(r"\S+ +\S+ +(3[01]([-,]3[01])* +(0?2|feb)|31 +{short_month}(,{short_month})*) +\*");
+    [
+        rules::rule(
+            five_fields,
+            "maintenance.window.schedule must be five cron fields (minute, hour, day of the month, month, day of the week): 0 2 * * SAT",
+        ),
+        rules::ratcheted(
+            &format!("!{five_fields} || self.matches(r'(?i)^{in_range}$')"),
+            "maintenance.window.schedule must have minutes 0-59, hours 0-23, days 1-31, months 1-12 or JAN-DEC, and days of the week 0-7 \
+             or SUN-SAT, each as *, a value, a range or a list, with an optional /step",
+        ),
+        rules::ratcheted(
+            &format!("!self.matches(r'(?i)^{no_such_date}')"),
+            "maintenance.window.schedule never opens, because its months do not have that day: choose a date that exists",
+        ),
+    ]
+    .concat()
+}
+
+/// The state of `maintenance.window`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct WindowStatus {
+    /// Whether members may be restarted now.
+    pub open: bool,
+    /// When the window opens next. Absent while it is open, and if it never opens, which the conditions then report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_opening: Option<Time>,
 }
 
 /// What the operator needs to continue a rollout after its own restart.

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rollout::Rollout;
+use super::rollout::{Rollout, WindowStatus};
 use super::{rebuild::RebuildStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
@@ -56,6 +56,10 @@ pub struct KvClusterStatus {
     /// The size of the smallest volume of the first shard. `storage.size` can be set back to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Quantity>,
+
+    /// Whether `maintenance.window` is open, and when it opens next. Absent without that field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance_window: Option<WindowStatus>,
 
     /// The shards, by index.
     #[serde(skip_serializing_if = "Vec::is_empty")]

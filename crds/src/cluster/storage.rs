@@ -23,7 +23,7 @@ pub struct Storage {
     )))]
     pub engine: StorageEngine,
 
-    /// The size of each member's volume, at least 64Mi: a whole quantity such as `10Gi`. Required.
+    /// The size of each member's volume, at least 64Mi: a quantity such as `10Gi`. Required.
     ///
     /// A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion that
     /// did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as memory of the pod: where
@@ -131,7 +131,7 @@ pub struct AutoGrow {
     #[schemars(range(min = 15, max = 400))]
     pub by_percent: u32,
 
-    /// The size at which it stops: a whole quantity, at least `storage.size`. Required.
+    /// The size at which it stops: a quantity, at least `storage.size`. Required.
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.autoGrow.max", "64Mi", "1Pi")))]
     pub max: Quantity,
 }

@@ -30,7 +30,7 @@ pub struct TenantPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantQuota {
-    /// Bytes of keys, values and metadata together: a whole quantity such as `1Gi`. Default: the cluster's, or else 1Gi.
+    /// Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster's, or else 1Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("quota.storage", "0", "1Pi")))]
     pub storage: Option<Quantity>,
@@ -53,7 +53,7 @@ pub struct TenantLimits {
     #[schemars(range(min = 1, max = 2_048))]
     pub max_key_length: Option<u32>,
 
-    /// The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster's, or else 1Mi.
+    /// The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster's, or else 1Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxValueSize", "0", "8Mi")))]
     pub max_value_size: Option<Quantity>,
@@ -74,7 +74,7 @@ pub struct TenantLimits {
     #[schemars(range(min = 1, max = 1_000))]
     pub max_feeds: Option<u64>,
 
-    /// The most bytes that the values of one batch may have together, from 0 to 16Mi: a whole quantity such as `8Mi`. Default: the
+    /// The most bytes that the values of one batch may have together, from 0 to 16Mi: a quantity such as `8Mi`. Default: the
     /// cluster's, or else 4Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxBatchSize", "0", "16Mi")))]
@@ -103,7 +103,7 @@ pub struct TenantRateLimit {
     #[schemars(range(min = 1, max = 1_000_000))]
     pub burst: Option<u64>,
 
-    /// Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a whole quantity such as `10Mi`.
+    /// Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a quantity such as `10Mi`.
     /// Default: the cluster's, or else no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("rateLimit.bytesPerSecond", "1Ki", "1Ti")))]

@@ -7,6 +7,7 @@ use std::{
 };
 
 use kvfleet_identity::{KeySet, KeySetError};
+use kvfleet_units::encoding::{self, EncodingError};
 
 /// Why a JWK set cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -18,6 +19,14 @@ pub enum KeysError {
         path: PathBuf,
         /// The system's reason.
         source: io::Error,
+    },
+    /// The file is neither UTF-8 nor UTF-16.
+    #[error("{} {problem}", path.display())]
+    Encoding {
+        /// The file.
+        path: PathBuf,
+        /// The encoding and the remedy.
+        problem: EncodingError,
     },
     /// It holds no keys that we can use.
     #[error("{}, which `kvnode certs` makes, cannot be used: {source}", path.display())]
@@ -39,11 +48,15 @@ pub(super) fn stamp(path: &Path) -> Stamp {
 }
 
 pub(super) fn read(path: &Path) -> Result<KeySet, KeysError> {
-    let text = fs::read(path).map_err(|source| KeysError::Read {
+    let bytes = fs::read(path).map_err(|source| KeysError::Read {
         path: path.to_owned(),
         source,
     })?;
-    KeySet::from_json(&text).map_err(|source| KeysError::Unusable {
+    let text = encoding::decode(&bytes).map_err(|problem| KeysError::Encoding {
+        path: path.to_owned(),
+        problem,
+    })?;
+    KeySet::from_json(text.as_bytes()).map_err(|source| KeysError::Unusable {
         path: path.to_owned(),
         source,
     })

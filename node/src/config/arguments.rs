@@ -146,7 +146,11 @@ settings! {
     log_format: "log-format", "KVNODE_LOG_FORMAT", "logFormat", "FORMAT", Some("json"), Some("text"),
         "json or text";
     otlp_endpoint: "otlp-endpoint", "KVNODE_OTLP_ENDPOINT", "otlpEndpoint", "URL", None, None,
-        "An OpenTelemetry collector that takes OTLP over HTTP: it is sent the figures of /metrics, and a span for each request whose traceparent says that its trace is recorded";
+        "The http or https base URL of an OpenTelemetry collector. It receives the metrics of /metrics, and a span for each request whose traceparent is sampled";
+    otlp_ca_file: "otlp-ca-file", "KVNODE_OTLP_CA_FILE", "otlpCaFile", "FILE", None, None,
+        "PEM certificates of the authorities to trust for an https --otlp-endpoint, instead of the system's. The image has none of its own";
+    otlp_headers_file: "otlp-headers-file", "KVNODE_OTLP_HEADERS_FILE", "otlpHeadersFile", "FILE", None, None,
+        "Headers to send to --otlp-endpoint, such as Authorization: one `Name: value` per line";
     members: "members", "KVNODE_MEMBERS", "members", "NAME=HOST:PORT,…", None, None,
         "Without Kubernetes: all members and their peer ports, this one among them";
     bootstrap: "bootstrap", "KVNODE_BOOTSTRAP", "bootstrap", "BOOL", Some("false"), Some("false"),

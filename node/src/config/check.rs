@@ -6,7 +6,7 @@ use super::{
     arguments::{Given, Merged, required},
     cluster::{join_token_of, needed, peer_port, refuse, standalone},
     error::{ConfigError, Source},
-    member::{Addresses, Config, Data, History, Logging, Mode, PeerPort, RaftTiming},
+    member::{Addresses, Config, Data, History, Logging, Mode, Otlp, PeerPort, RaftTiming},
     value,
 };
 use crate::state::{Level, Supported};
@@ -44,6 +44,8 @@ pub(super) fn check(merged: Merged, alone: bool) -> Result<Config, ConfigError> 
         log_level,
         log_format,
         otlp_endpoint,
+        otlp_ca_file,
+        otlp_headers_file,
         members,
         bootstrap,
         discover,
@@ -145,8 +147,25 @@ pub(super) fn check(merged: Merged, alone: bool) -> Result<Config, ConfigError> 
         levels,
         drain_delay,
         logging,
-        otlp_endpoint: otlp_endpoint.map(|given| given.parse(value::collector)).transpose()?,
+        otlp: otlp(otlp_endpoint, otlp_ca_file, otlp_headers_file)?,
     })
+}
+
+fn otlp(endpoint: Option<Given>, ca_file: Option<Given>, headers_file: Option<Given>) -> Result<Option<Otlp>, ConfigError> {
+    let Some(endpoint) = endpoint else {
+        let unused = ca_file.or(headers_file);
+        return unused.map_or(Ok(None), |given| Err(given.refuse("needs --otlp-endpoint")));
+    };
+    let path = |given: &Option<Given>| given.as_ref().map(|given| given.parse(value::path)).transpose();
+    let otlp = Otlp {
+        endpoint: endpoint.parse(value::collector)?,
+        ca_file: path(&ca_file)?,
+        headers_file: path(&headers_file)?,
+    };
+    match ca_file {
+        Some(given) if !otlp.is_https() => Err(given.refuse("needs an https --otlp-endpoint")),
+        _ => Ok(Some(otlp)),
+    }
 }
 
 fn index(text: &str) -> Result<u32, String> {

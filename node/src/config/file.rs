@@ -2,15 +2,18 @@
 
 use std::path::Path;
 
+use kvfleet_units::encoding;
+
 use super::{arguments::FileSettings, error::ConfigError};
 
 /// Reads the file; an unknown field, a field that is no scalar, and a text that is no YAML are refused with their place.
 pub(super) fn read(path: &Path) -> Result<FileSettings, ConfigError> {
-    let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Unreadable {
+    let bytes = std::fs::read(path).map_err(|source| ConfigError::Unreadable {
         path: path.to_owned(),
         source,
     })?;
-    parse(&text).map_err(|message| ConfigError::File {
+    let text = encoding::decode(&bytes).map_err(|error| error.to_string());
+    text.and_then(|text| parse(&text)).map_err(|message| ConfigError::File {
         path: path.to_owned(),
         message,
     })

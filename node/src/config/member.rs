@@ -36,8 +36,26 @@ pub struct Config {
     pub drain_delay: Duration,
     /// The process's own log.
     pub logging: Logging,
-    /// `host:port` of an OpenTelemetry collector; none: telemetry is not sent anywhere.
-    pub otlp_endpoint: Option<String>,
+    /// The OpenTelemetry collector; none: telemetry is not sent anywhere.
+    pub otlp: Option<Otlp>,
+}
+
+/// The connection to an OpenTelemetry collector.
+#[derive(Clone, Debug)]
+pub struct Otlp {
+    /// The base URL, without a trailing slash.
+    pub endpoint: String,
+    /// The PEM file of the authorities to trust; none: those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// The file of extra request headers.
+    pub headers_file: Option<PathBuf>,
+}
+
+impl Otlp {
+    /// Whether the endpoint uses TLS.
+    pub fn is_https(&self) -> bool {
+        self.endpoint.starts_with("https://")
+    }
 }
 
 /// What kind of life the member leads.

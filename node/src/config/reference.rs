@@ -12,8 +12,10 @@ pub fn markdown() -> String {
          Every setting is a flag, an environment variable, and a field of the YAML file that `--config` (or `KVNODE_CONFIG`) names. The flag\n\
          wins over the variable, and the variable over the file. `kvnode --print-config` prints the values in force and where they came from.\n\n\
          - An unknown flag, an unknown field or a bad value ends the process. The message names it and says what to write.\n\
-         - A duration is a number with `ms`, `s`, `m` or `h`, such as `1m30s`.\n\
-         - `--flag[=BOOL]` alone means `true`.\n\
+         - A duration is numbers with the units `w`, `d`, `h`, `m`, `s` or `ms`, largest first: `1m30s`, `1.5h`, `7d`.\n\
+         - A quantity is a whole number of bytes, or a number with a unit: `65536`, `64Ki`, `1.5Gi`.\n\
+         - A boolean is `true` or `false`, `yes` or `no`, `on` or `off`, `1` or `0`, in any case. `--flag[=BOOL]` alone means `true`.\n\
+         - Files are UTF-8 or UTF-16, with or without a byte order mark.\n\
          - The column *alone* is for a single member: one with `--dev`, or with a `--name` and nothing that belongs to a cluster.\n\n\
          | flag | variable | field | default | alone | what it is |\n|---|---|---|---|---|---|\n",
     );

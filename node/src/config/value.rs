@@ -33,11 +33,7 @@ pub(super) fn quantity(text: &str) -> Result<u64, String> {
 }
 
 pub(super) fn boolean(text: &str) -> Result<bool, String> {
-    match text {
-        "true" => Ok(true),
-        "false" => Ok(false),
-        _ => Err("must be true or false".to_owned()),
-    }
+    kvfleet_units::boolean::parse(text).map_err(|error| error.problem().to_owned())
 }
 
 pub(super) fn whole(text: &str) -> Result<u64, String> {
@@ -62,11 +58,21 @@ pub(super) fn address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// The `HOST:PORT` of `http://HOST:PORT`, as OpenTelemetry's own settings have it.
+/// The base URL of an OTLP collector, without a trailing slash.
 pub(super) fn collector(text: &str) -> Result<String, String> {
-    let refuse = || "must be http://HOST:PORT, such as http://collector.monitoring:4318; TLS is not spoken".to_owned();
-    let rest = text.strip_prefix("http://").ok_or_else(refuse)?;
-    address(rest.strip_suffix('/').unwrap_or(rest)).map_err(|_| refuse())
+    let is_base = |url: &reqwest::Url| {
+        let has_credentials = !url.username().is_empty() || url.password().is_some();
+        matches!(url.scheme(), "http" | "https") && !has_credentials && url.query().is_none() && url.fragment().is_none()
+    };
+    let url = reqwest::Url::parse(text)
+        .ok()
+        .filter(is_base)
+        .ok_or("must be an http or https URL without credentials or a query, such as http://collector.monitoring:4318")?;
+    let base = url.as_str().trim_end_matches('/');
+    if base.ends_with("/v1/traces") || base.ends_with("/v1/metrics") {
+        return Err("must be the collector's base URL: leave out /v1/traces and /v1/metrics".to_owned());
+    }
+    Ok(base.to_owned())
 }
 
 /// A feature level that this program knows.
@@ -145,6 +151,27 @@ mod tests {
         }
         for text in ["", "A", "a_b", "-a", "a/b", "a."] {
             assert!(name(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn collector_urls() {
+        for (text, base) in [
+            ("http://collector:4318/", "http://collector:4318"),
+            ("http://[::1]:4318", "http://[::1]:4318"),
+            ("https://example.org/otlp/", "https://example.org/otlp"),
+        ] {
+            assert_eq!(collector(text).as_deref(), Ok(base));
+        }
+        for text in [
+            "collector:4318",
+            "grpc://c:4317",
+            "http://",
+            "http://u:p@c",
+            "http://c?a=b",
+            "http://c:4318/v1/traces",
+        ] {
+            assert!(collector(text).is_err(), "{text}");
         }
     }
 }

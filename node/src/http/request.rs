@@ -4,6 +4,7 @@
 //! Absent: answers.
 
 pub(super) mod body;
+pub(super) mod boolean;
 pub(super) mod call;
 mod canonical;
 pub(super) mod coding;

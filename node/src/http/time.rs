@@ -15,8 +15,32 @@ pub(super) fn from_text(text: &str) -> Option<u64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }
-    let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
+    let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
+    let moment = parse(text).or_else(|| parse(&to_rfc3339(text)?))?;
     Some(u64::try_from(moment.unix_timestamp_nanos() / 1_000_000).unwrap_or(0))
+}
+
+/// Rewrites the variants that `date`, databases and languages print: no seconds, a decimal comma, a space before the zone, `UTC`, `+0100`
+/// and `+01`. A query decodes an unescaped `+` to a space, so an offset behind a space is positive. A time without a zone is ambiguous: `None`.
+fn to_rfc3339(text: &str) -> Option<String> {
+    let (date, rest) = text.split_at_checked("2030-01-31".len())?;
+    let rest = rest.strip_prefix(['T', 't', ' '])?;
+    let (clock, zone) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && !matches!(c, ':' | '.' | ','))?);
+    let seconds = if clock.len() == "12:00".len() { ":00" } else { "" };
+    let zone = zone.trim_start_matches(' ');
+    let offset = if ["Z", "UTC", "GMT"].iter().any(|name| name.eq_ignore_ascii_case(zone)) {
+        "Z".to_owned()
+    } else {
+        let (sign, digits) = match zone.strip_prefix('-') {
+            Some(digits) => ('-', digits),
+            None => ('+', zone.strip_prefix('+').unwrap_or(zone)),
+        };
+        match digits.split_at_checked(2)? {
+            (hours, "") => format!("{sign}{hours}:00"),
+            (hours, minutes) => format!("{sign}{hours}:{}", minutes.strip_prefix(':').unwrap_or(minutes)),
+        }
+    };
+    Some(format!("{date}T{}{seconds}{offset}", clock.replace(',', ".")))
 }
 
 #[cfg(test)]
@@ -50,5 +74,39 @@ mod tests {
             assert_eq!(from_text(bad), None, "{bad}");
         }
         assert_eq!(to_text(u64::MAX), u64::MAX.to_string());
+    }
+
+    #[test]
+    fn common_variants_of_rfc_3339_name_the_same_time() {
+        for text in [
+            "2026-11-21T13:00:00 01:00",
+            "2026-11-21 13:00:00+01:00",
+            "2026-11-21 13:00:00.000000 01:00",
+            "2026-11-21T13:00:00+0100",
+            "2026-11-21T17:30:00 0530",
+            "2026-11-21 13:00:00+01",
+            "2026-11-21 13:00:00 +0100",
+            "2026-11-21 13:00:00  0100",
+            "2026-11-21 07:00:00 -0500",
+            "2026-11-21T13:00:00,000000000+01:00",
+            "2026-11-21T13:00+01:00",
+            "2026-11-21T12:00Z",
+            "2026-11-21t12:00:00z",
+            "2026-11-21 12:00:00 UTC",
+        ] {
+            assert_eq!(from_text(text), Some(1_795_262_400_000), "{text}");
+        }
+        for text in [
+            "2026-11-21 12:00",
+            "2026-11-21T12:00:00 ",
+            "2026-11-21 12:00:00 PM",
+            "2026-11-21 12:00:00 CET",
+            "2026-11-21T12:00:00+1",
+            "2026-11-21T12:00:00+01:",
+            "2026-11-21T12:00:00+25:00",
+            "2026-11-21T12:00:00 ü",
+        ] {
+            assert_eq!(from_text(text), None, "{text}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     config::Config,
     descriptors,
     health::{self, Health},
-    metrics::{self, MemberFigures, Requests},
+    metrics::{self, MemberFigures, MetricSources, Requests},
     otlp::{self, Spans},
     peer::{Transport, TransportError, TransportSettings},
     tls::TlsDirectory,
@@ -35,12 +35,19 @@ impl Process {
     pub(super) async fn start(config: Config, tenants: Handle) -> Result<Process, LifecycleError> {
         let shares = descriptors::raise()?;
         let ports = Ports::bind(&config.addresses, shares).await?;
-        let (health, figures, requests) = (Health::default(), MemberFigures::default(), Requests::default());
+        let (health, figures, mut requests) = (Health::default(), MemberFigures::default(), Requests::default());
         let registry = Arc::new(metrics::registry(&requests, ports.rosters(), &figures));
         plain_ports::serve(&ports.health, health::router(health.clone()))?;
         plain_ports::serve(&ports.metrics, metrics::router(Arc::clone(&registry)))?;
-        let collector = config.otlp_endpoint.as_deref();
-        let spans = collector.map(|address| otlp::start(&tenants, address, &config.name, Arc::clone(&registry)));
+        let spans = config.otlp.as_ref().and_then(|collector| {
+            let sources = MetricSources {
+                ports: ports.rosters(),
+                member: figures.clone(),
+            };
+            otlp::start(&tenants, collector, &config.name, &mut requests, sources)
+                .inspect_err(|error| tracing::warn!(%error, "cannot export telemetry: remove the OTEL_EXPORTER_OTLP_* variables"))
+                .ok()
+        });
         Ok(Process {
             spans,
             config,

@@ -46,6 +46,29 @@ impl Figure {
         Figure { name, help, kind, value }
     }
 
+    /// The metric's name, without `kvfleet_` and `_total`.
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// The metric's description.
+    pub fn help(&self) -> &'static str {
+        self.help
+    }
+
+    /// Whether it is a counter rather than a gauge.
+    pub fn is_counter(&self) -> bool {
+        self.kind == MetricType::Counter
+    }
+
+    /// The value of each time series, with its label's name and value if it has one.
+    pub fn series(&self) -> Vec<(Option<(&'static str, &'static str)>, u64)> {
+        match &self.value {
+            Value::One(value) => vec![(None, *value)],
+            Value::Each(label, values) => values.iter().map(|(name, value)| (Some((*label, *name)), *value)).collect(),
+        }
+    }
+
     pub(super) fn encode(&self, encoder: &mut DescriptorEncoder) -> Result<(), std::fmt::Error> {
         let mut metric = encoder.encode_descriptor(self.name, self.help, None, self.kind)?;
         match &self.value {

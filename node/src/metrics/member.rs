@@ -17,6 +17,11 @@ impl MemberFigures {
     pub fn show(&self, read: impl Fn() -> Vec<Figure> + Send + Sync + 'static) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(read));
     }
+
+    pub(super) fn read(&self) -> Vec<Figure> {
+        let read = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        read.map(|read| read()).unwrap_or_default()
+    }
 }
 
 impl std::fmt::Debug for MemberFigures {
@@ -27,8 +32,6 @@ impl std::fmt::Debug for MemberFigures {
 
 impl Collector for MemberFigures {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), std::fmt::Error> {
-        let read = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let figures = read.map(|read| read()).unwrap_or_default();
-        figures.iter().try_for_each(|figure| figure.encode(&mut encoder))
+        self.read().iter().try_for_each(|figure| figure.encode(&mut encoder))
     }
 }

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
+use opentelemetry::{KeyValue, metrics as otel};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{
@@ -14,6 +15,9 @@ use prometheus_client::{
 };
 
 use crate::logging::Sample;
+
+const REQUESTS_HELP: &str = "Requests answered on the data port";
+const DURATION_HELP: &str = "Time from a request's head to its answer's head on the data port";
 
 /// One answered request.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +41,14 @@ pub struct Requests {
     latency: Family<Timed, Histogram, fn() -> Histogram>,
     /// In the order of [`Code::ALL`].
     samples: Arc<[Sample]>,
+    otlp: Option<OtlpInstruments>,
+}
+
+/// The same two metrics in the OpenTelemetry SDK, which cannot observe a histogram that is kept elsewhere.
+#[derive(Clone, Debug)]
+struct OtlpInstruments {
+    answered: otel::Counter<u64>,
+    latency: otel::Histogram<f64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -60,6 +72,7 @@ impl Default for Requests {
             answered: Family::default(),
             latency: Family::new_with_constructor(latency_histogram),
             samples: Code::ALL.iter().map(|_| Sample::new()).collect(),
+            otlp: None,
         }
     }
 }
@@ -77,6 +90,24 @@ impl Requests {
         self.answered.get_or_create(&answered).inc();
         let elapsed = observation.elapsed.as_secs_f64();
         self.latency.get_or_create(&Timed { route, method }).observe(elapsed);
+        if let Some(otlp) = &self.otlp {
+            let (route, method) = (KeyValue::new("route", route), KeyValue::new("method", method));
+            otlp.latency.record(elapsed, &[route.clone(), method.clone()]);
+            let status = KeyValue::new("status", answered.status.to_string());
+            otlp.answered.add(1, &[route, method, status, KeyValue::new("code", answered.code)]);
+        }
+    }
+
+    /// Makes this value and its later clones record each request in `meter` too.
+    pub fn also_record_in(&mut self, meter: &otel::Meter) {
+        let answered = meter.u64_counter("kvfleet_http_requests").with_description(REQUESTS_HELP);
+        let latency = meter
+            .f64_histogram("kvfleet_http_request_duration_seconds")
+            .with_description(DURATION_HELP);
+        self.otlp = Some(OtlpInstruments {
+            answered: answered.build(),
+            latency: latency.with_boundaries(latency_buckets().collect()).build(),
+        });
     }
 
     /// Whether a failure with this code is to be logged, and how many were not since the last that was. All of them are counted; but a client
@@ -93,16 +124,16 @@ impl Requests {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        registry.register("http_requests", "Requests answered on the data port", self.answered.clone());
-        registry.register(
-            "http_request_duration_seconds",
-            "Time from a request's head to its answer's head on the data port",
-            self.latency.clone(),
-        );
+        registry.register("http_requests", REQUESTS_HELP, self.answered.clone());
+        registry.register("http_request_duration_seconds", DURATION_HELP, self.latency.clone());
     }
 }
 
 /// 0.25 ms to 8.2 s in powers of two: a hot read is in the first bucket, the default deadline of 5 s in the last but one.
+fn latency_buckets() -> impl Iterator<Item = f64> {
+    exponential_buckets(0.000_25, 2.0, 16)
+}
+
 fn latency_histogram() -> Histogram {
-    Histogram::new(exponential_buckets(0.000_25, 2.0, 16))
+    Histogram::new(latency_buckets())
 }

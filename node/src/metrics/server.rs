@@ -13,13 +13,14 @@ use axum::{
     routing::get,
 };
 use kvfleet_api::Code;
+use kvfleet_process_metrics::ProcessMetrics;
 use prometheus_client::{
     encoding::{prometheus_text, text as open_metrics},
     metrics::info::Info,
     registry::Registry,
 };
 
-use super::{member::MemberFigures, ports, process, requests::Requests};
+use super::{member::MemberFigures, ports, requests::Requests};
 use crate::{
     accept,
     connections::Roster,
@@ -28,11 +29,10 @@ use crate::{
 
 /// Everything that a scrape shows; names begin with `kvfleet_`, but for the process's own, which have names that every dashboard knows.
 pub fn registry(requests: &Requests, ports: Vec<Arc<Roster>>, member: &MemberFigures) -> Registry {
-    let (process, connections) = (MemberFigures::default(), MemberFigures::default());
-    process.show(process::figures);
+    let connections = MemberFigures::default();
     connections.show(move || ports::figures(&ports));
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(process));
+    registry.register_collector(Box::new(ProcessMetrics));
     let own = registry.sub_registry_with_prefix("kvfleet");
     own.register(
         "build",

@@ -1,28 +1,29 @@
-//! Spans of requests, from when they are answered until they are sent.
+//! The bounded queue of request spans, and the task that exports it. Unlike the SDK's batch processor, it reports how many spans it drops.
 
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use opentelemetry::{
+    InstrumentationScope, KeyValue,
+    trace::{SpanContext, SpanKind, Status, TraceFlags, TraceId, TraceState},
+};
+use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
+use tokio::{sync::mpsc, time::MissedTickBehavior};
 
-use super::json::{attribute, nanoseconds, now};
-
-/// How many may wait: less than 2 MiB.
-const WAITING: usize = 4_096;
-/// How many are sent in one message.
-const TOGETHER: usize = 512;
-/// How many messages one look sends at most: all that may wait.
-const MESSAGES: usize = WAITING / TOGETHER;
+/// Spans in the queue: less than 2 MiB. As many again can be in the middle of an export.
+const CAPACITY: usize = 4_096;
+/// Spans in one message.
+const BATCH_SIZE: usize = 512;
+const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// No tenant has a longer name; a path may.
 const LONGEST_TENANT: usize = 63;
 
-/// What a caller that records its trace has said of itself.
+/// The span ids of a request whose caller samples its trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// Its own span.
@@ -36,7 +37,7 @@ pub struct Caller {
 pub struct Span {
     /// Thirty-two hexadecimal digits.
     pub trace: String,
-    /// Who sent it.
+    /// The ids of this span and of its parent.
     pub caller: Caller,
     /// GET, PUT, …
     pub method: &'static str,
@@ -52,101 +53,94 @@ pub struct Span {
     pub elapsed: Duration,
 }
 
-/// Takes spans. A clone is the same.
+/// The sending side of the span queue. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Spans {
-    queue: mpsc::Sender<(Duration, Span)>,
-    lost: Arc<AtomicU64>,
+    queue: mpsc::Sender<(SystemTime, Span)>,
+    dropped: Arc<AtomicUsize>,
 }
 
-/// Gives them in order.
-pub(super) struct Waiting {
-    queue: mpsc::Receiver<(Duration, Span)>,
-    lost: Arc<AtomicU64>,
+/// The receiving side of the span queue.
+pub(super) struct SpanQueue {
+    queue: mpsc::Receiver<(SystemTime, Span)>,
+    dropped: Arc<AtomicUsize>,
 }
 
-/// One look at what waits: it ends, however fast more comes.
-pub(super) struct Look {
-    /// Messages that it may still send.
-    messages: usize,
-}
-
-impl Default for Look {
-    fn default() -> Self {
-        Look { messages: MESSAGES }
-    }
-}
-
-pub(super) fn queue() -> (Spans, Waiting) {
-    let (sender, queue) = mpsc::channel(WAITING);
-    let lost = Arc::<AtomicU64>::default();
+pub(super) fn queue() -> (Spans, SpanQueue) {
+    let (sender, queue) = mpsc::channel(CAPACITY);
+    let dropped = Arc::<AtomicUsize>::default();
     let spans = Spans {
         queue: sender,
-        lost: Arc::clone(&lost),
+        dropped: Arc::clone(&dropped),
     };
-    (spans, Waiting { queue, lost })
+    (spans, SpanQueue { queue, dropped })
 }
 
 impl Spans {
-    /// Takes one that ends now, if there is room. Never waits.
+    /// Queues a span that ends now, or drops it if the queue is full. Never waits.
     pub fn add(&self, mut span: Span) {
         if span.tenant.len() > LONGEST_TENANT {
             span.tenant = String::new();
         }
-        if self.queue.try_send((now(), span)).is_err() {
-            self.lost.fetch_add(1, Ordering::Relaxed);
+        if self.queue.try_send((SystemTime::now(), span)).is_err() {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-impl Waiting {
-    /// The next ones, if any wait that are worth a message in this look.
-    pub(super) fn take(&mut self, look: &mut Look) -> Option<Vec<(Duration, Span)>> {
-        look.messages = look.messages.checked_sub(1)?;
-        let batch: Vec<_> = std::iter::from_fn(|| self.queue.try_recv().ok()).take(TOGETHER).collect();
-        if batch.len() < TOGETHER {
-            look.messages = 0;
-        }
-        (!batch.is_empty()).then_some(batch)
-    }
-
-    pub(super) fn tell_lost(&self) {
-        let spans = self.lost.swap(0, Ordering::Relaxed);
-        if spans > 0 {
-            tracing::warn!(spans, "spans were dropped: the collector is too slow for them");
+impl SpanQueue {
+    /// Exports the queued spans once a second, until all senders are gone.
+    pub(super) async fn export(mut self, exporter: impl SpanExporter, scope: &'static str) {
+        let mut ticks = tokio::time::interval(EXPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let mut queued = Vec::new();
+            if self.queue.recv_many(&mut queued, CAPACITY).await == 0 {
+                return;
+            }
+            let mut spans = 0;
+            for batch in queued.chunks(BATCH_SIZE) {
+                let data = batch.iter().map(|span| to_span_data(span, scope));
+                if exporter.export(data.collect()).await.is_err() {
+                    spans += batch.len();
+                }
+            }
+            spans += self.dropped.swap(0, Ordering::Relaxed);
+            if spans > 0 {
+                tracing::warn!(spans, "spans were dropped: the collector is too slow, or does not accept them");
+            }
         }
     }
 }
 
-pub(super) fn message(resource: &Value, batch: &[(Duration, Span)]) -> Value {
-    let spans: Vec<Value> = batch.iter().map(|(end, span)| encode(*end, span)).collect();
-    json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"scope": {"name": "kvnode"}, "spans": spans}]}]})
-}
-
-fn encode(end: Duration, span: &Span) -> Value {
-    let status = span.status.to_string();
+fn to_span_data((end, span): &(SystemTime, Span), scope: &'static str) -> SpanData {
     let mut attributes = vec![
-        attribute("http.request.method", span.method),
-        attribute("http.route", span.route),
-        json!({"key": "http.response.status_code", "value": {"intValue": status}}),
+        KeyValue::new("http.request.method", span.method),
+        KeyValue::new("http.route", span.route),
+        KeyValue::new("http.response.status_code", i64::from(span.status)),
     ];
     if !span.tenant.is_empty() {
-        attributes.push(attribute("kvfleet.tenant", &span.tenant));
+        attributes.push(KeyValue::new("kvfleet.tenant", span.tenant.clone()));
     }
-    attributes.extend(span.code.map(|code| attribute("error.type", code)));
-    // 2: a server's span, and an error. A refusal is no error of the server.
-    let failed = span.status >= 500;
-    json!({
-        "traceId": span.trace,
-        "spanId": format!("{:016x}", span.caller.span),
-        "parentSpanId": format!("{:016x}", span.caller.parent),
-        "name": format!("{} {}", span.method, span.route),
-        "kind": 2,
-        "startTimeUnixNano": nanoseconds(end.saturating_sub(span.elapsed)),
-        "endTimeUnixNano": nanoseconds(end),
-        "attributes": attributes,
-        "status": if failed { json!({"code": 2}) } else { json!({}) },
-    })
+    attributes.extend(span.code.map(|code| KeyValue::new("error.type", code)));
+    let trace = TraceId::from_hex(&span.trace).unwrap_or(TraceId::INVALID);
+    SpanData {
+        span_context: SpanContext::new(trace, span.caller.span.into(), TraceFlags::SAMPLED, false, TraceState::NONE),
+        parent_span_id: span.caller.parent.into(),
+        parent_span_is_remote: true,
+        span_kind: SpanKind::Server,
+        name: format!("{} {}", span.method, span.route).into(),
+        start_time: end.checked_sub(span.elapsed).unwrap_or(*end),
+        end_time: *end,
+        attributes,
+        dropped_attributes_count: 0,
+        events: SpanEvents::default(),
+        links: SpanLinks::default(),
+        // A 4xx response is not an error of the server.
+        status: if span.status >= 500 { Status::error("") } else { Status::Unset },
+        instrumentation_scope: InstrumentationScope::builder(scope).build(),
+    }
 }
 
 #[cfg(test)]
@@ -166,32 +160,24 @@ mod tests {
         }
     }
 
-    /// A dead collector costs a bounded amount of memory, and no request waits.
     #[test]
-    fn what_has_no_room_is_dropped_and_counted() {
-        let (spans, mut waiting) = queue();
-        for _ in 0..WAITING + 7 {
-            spans.add(span("acme"));
+    fn a_full_queue_drops_and_counts_spans() {
+        let (spans, mut receiver) = queue();
+        for _ in 0..CAPACITY + 7 {
+            spans.add(span(&"t".repeat(LONGEST_TENANT + 1)));
         }
-        assert_eq!(waiting.lost.load(Ordering::Relaxed), 7);
-        assert_eq!(waiting.take(&mut Look::default()).map(|batch| batch.len()), Some(TOGETHER));
-        spans.add(span(&"t".repeat(LONGEST_TENANT + 1)));
-        let rest: Vec<_> = std::iter::from_fn(|| waiting.take(&mut Look::default())).flatten().collect();
-        assert_eq!(rest.len(), WAITING - TOGETHER + 1);
-        assert_eq!(rest.last().map(|(_, span)| span.tenant.as_str()), Some(""));
+        assert_eq!((receiver.queue.len(), receiver.dropped.load(Ordering::Relaxed)), (CAPACITY, 7));
+        let (_, first) = receiver.queue.try_recv().expect("a span");
+        assert_eq!(first.tenant, "", "a long path must not be kept");
     }
 
-    /// Else figures are never sent, and lost spans never told.
     #[test]
-    fn a_look_ends_although_more_comes() {
-        for (more, messages) in [(1, 1), (TOGETHER - 1, 1), (TOGETHER, MESSAGES)] {
-            let (spans, mut waiting) = queue();
-            let mut look = Look::default();
-            let sent = std::iter::from_fn(|| {
-                (0..more).for_each(|_| spans.add(span("acme")));
-                waiting.take(&mut look)
-            });
-            assert_eq!(sent.take(MESSAGES + 1).count(), messages, "{more} with each");
+    fn only_a_5xx_response_is_an_error() {
+        for (status, wanted) in [(200, Status::Unset), (404, Status::Unset), (503, Status::error(""))] {
+            assert_eq!(
+                to_span_data(&(SystemTime::now(), Span { status, ..span("acme") }), "test").status,
+                wanted
+            );
         }
     }
 }

@@ -15,7 +15,7 @@
 use std::path::{Path, PathBuf};
 
 use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds};
-use kvfleet_units::{duration, quantity};
+use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
 
 use crate::config::{Scalar, is_dns_label};
@@ -143,11 +143,12 @@ struct Ttl {
 /// # Errors
 /// When the file cannot be read, has an unknown field, or a value that a Tenant could not have.
 pub fn read(path: &Path) -> Result<Vec<Wanted>, TenantsFileError> {
-    let text = std::fs::read_to_string(path).map_err(|source| TenantsFileError::Unreadable {
+    let bytes = std::fs::read(path).map_err(|source| TenantsFileError::Unreadable {
         path: path.to_owned(),
         source,
     })?;
-    parse(&text).map_err(|message| TenantsFileError::Invalid {
+    let text = encoding::decode(&bytes).map_err(|error| error.to_string());
+    text.and_then(|text| parse(&text)).map_err(|message| TenantsFileError::Invalid {
         path: path.to_owned(),
         message,
     })

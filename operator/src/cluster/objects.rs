@@ -8,6 +8,7 @@ mod disruption_budget;
 pub mod inherited;
 mod metadata;
 mod network_policy;
+mod otlp;
 mod paths;
 mod placement;
 mod pod;

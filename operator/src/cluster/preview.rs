@@ -6,12 +6,12 @@
 mod copy;
 mod story;
 
+use k8s_openapi::jiff::Timestamp;
 use kube::{
     Api, Client, ResourceExt,
     api::{Patch, PatchParams},
 };
 use kvfleet_crds::KvCluster;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::shard::MOST_SHARDS;
@@ -25,7 +25,7 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 #[derive(Debug, thiserror::Error)]
 pub enum PreviewError {
     #[error("the manifest is not valid YAML")]
-    Yaml(#[source] serde_yaml::Error),
+    Yaml(#[source] Box<serde_saphyr::Error>),
     #[error("the manifest has no KvCluster with a metadata.name: give the file that you would apply")]
     NoCluster,
     #[error(transparent)]
@@ -38,15 +38,14 @@ pub enum PreviewError {
 /// [`PreviewError`], also for a manifest that the API server or the operator would refuse.
 pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<String, PreviewError> {
     let mut lines = Vec::new();
-    for document in serde_yaml::Deserializer::from_str(manifest) {
-        let document = Value::deserialize(document).map_err(PreviewError::Yaml)?;
+    for document in documents(manifest)? {
         let text = |pointer| document.pointer(pointer).and_then(Value::as_str);
         let (Some("KvCluster"), Some(name)) = (text("/kind"), text("/metadata/name")) else {
             continue;
         };
         let namespace = text("/metadata/namespace").unwrap_or(namespace);
         let (live, edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
-        super::validate::check_window(&edited.spec)?;
+        super::validate::check_window(&edited.spec, Timestamp::now())?;
         let config = &with_repository(config, live.as_ref());
         for shard in 0..edited.spec.shards.unsigned_abs().min(MOST_SHARDS) {
             let mut world = Box::pin(copy::read(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
@@ -64,6 +63,10 @@ pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest
     } else {
         Ok(lines.join("\n"))
     }
+}
+
+fn documents(manifest: &str) -> Result<Vec<Value>, PreviewError> {
+    serde_saphyr::from_multiple(manifest).map_err(|error| PreviewError::Yaml(Box::new(error)))
 }
 
 /// The KvCluster as it is, and as it would be after `kubectl apply`. Where another tool has made it, the manifest is the whole spec.
@@ -111,4 +114,15 @@ fn with_repository(config: &Config, live: Option<&KvCluster>) -> Config {
         split_image(image).0.clone_into(&mut config.node_image_repository);
     }
     config
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_manifest_has_the_booleans_that_kubectl_reads() {
+        let read = documents("a: [yes, Off, True, 'yes']\nsize: 1.5Gi\n---\nb: 3\n").unwrap();
+        assert_eq!(read, [json!({"a": [true, false, true, "yes"], "size": "1.5Gi"}), json!({"b": 3})]);
+    }
 }

@@ -64,6 +64,7 @@ fn shape(spec: &KvClusterSpec) -> Value {
         "terminationGracePeriodSeconds": Some(spec.termination_grace_period_seconds).filter(|seconds| *seconds != FORMER_GRACE),
         "replication": spec.replication,
         "logFormat": spec.logging.format,
+        "otlp": spec.otlp,
     })
 }
 

@@ -35,6 +35,7 @@ use super::{
     outcome::Outcome,
     plan::Step,
     shard::shard,
+    window,
 };
 use crate::runtime::context::Context;
 
@@ -83,6 +84,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         endpoint: Some(names.endpoint(&observed.namespace())),
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
+        maintenance_window: window::status(&cluster.spec, observed.now),
         shards: vec![ShardStatus {
             index: observed.shard,
             // Both are filled in where shards are merged.

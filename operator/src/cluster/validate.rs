@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::OwnerReference, jiff::Timestamp};
 use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
@@ -106,8 +106,18 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         when_deleted: spec.storage.retention.when_deleted,
         settings,
         operator_namespace: config.namespace.clone(),
-        spec: running_spec,
+        spec: with_portable_units(running_spec),
     })
+}
+
+/// Rewrites the texts that reach a pod or its ConfigMap: a member of an earlier release reads no fractions, days or weeks.
+fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
+    let replication = &mut spec.replication;
+    replication.heartbeat_interval = replication.heartbeat_interval.portable();
+    replication.election_timeout = replication.election_timeout.portable();
+    replication.compress_above = replication.compress_above.portable();
+    spec.storage.size = spec.storage.size.portable();
+    spec
 }
 
 /// A cluster that names no tag keeps the image that runs, if it is of the wanted repository: a newer operator restarts no member, and a tag
@@ -156,12 +166,22 @@ pub fn check_tenancy(spec: &KvClusterSpec, config: &Config) -> Result<(), Error>
     Ok(())
 }
 
-/// Apart from [`validate`], because a window that cannot be read counts as closed, which holds only restarts.
+/// Apart from [`validate`], because a window that cannot be read or never opens counts as closed, which holds only restarts.
 ///
 /// # Errors
 /// [`Error::InvalidSpec`]
-pub fn check_window(spec: &KvClusterSpec) -> Result<(), Error> {
-    spec.maintenance.window.as_ref().map(Window::parse).transpose().map(drop)
+pub fn check_window(spec: &KvClusterSpec, now: Timestamp) -> Result<(), Error> {
+    let Some(window) = &spec.maintenance.window else { return Ok(()) };
+    Window::parse(window)?
+        .next_opening(now)
+        .map(drop)
+        .ok_or_else(|| Error::InvalidSpec {
+            field: "maintenance.window.schedule",
+            problem: format!(
+                "{} never opens, so no rollout can start: choose a date and a time that exist in its time zone",
+                window.schedule
+            ),
+        })
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

@@ -1,14 +1,28 @@
 //! `maintenance.window`: whether members may be restarted at a given moment.
 //!
-//! In: a cron schedule, a duration and a time zone. Out: open or closed. The zones are compiled in: the image has no files.
+//! In: a cron schedule, a duration and a time zone. Out: open or closed, and the next opening. The zones are compiled in: the image has no files.
+//!
+//! croner is not used: it moves a time that daylight saving skips to the end of the gap, and needs another major version of jiff than k8s-openapi.
 
-use k8s_openapi::jiff::{Timestamp, civil::DateTime, tz::TimeZone};
-use kvfleet_crds::cluster;
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::{
+        Timestamp,
+        civil::{Date, DateTime},
+        tz::TimeZone,
+    },
+};
+use kvfleet_crds::{
+    KvClusterSpec,
+    cluster::{self, WindowStatus},
+};
 
 use crate::error::Error;
 
 /// The schema's limit, which bounds the search for the last opening.
 const LONGEST_SECONDS: i64 = 168 * 3_600;
+/// Bounds the search for the next opening. The rarest date, 29 February on one day of the week, recurs within 40 years.
+const SEARCH_DAYS: usize = 41 * 366;
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
@@ -67,15 +81,46 @@ impl Window {
         moments.any(|moment| self.opens_at(self.zone.to_datetime(moment)))
     }
 
-    fn opens_at(&self, time: DateTime) -> bool {
-        let has = |field: u64, value: i8| (field >> value) & 1 == 1;
-        let (day, weekday) = (
-            has(self.days, time.day()),
-            has(self.weekdays, time.weekday().to_sunday_zero_offset()),
-        );
-        let is_day = if self.either_day { day || weekday } else { day && weekday };
-        is_day && has(self.months, time.month()) && has(self.hours, time.hour()) && has(self.minutes, time.minute())
+    /// The first opening after `now`. `None` if the schedule names only dates that do not exist, or times that daylight saving skips.
+    pub fn next_opening(&self, now: Timestamp) -> Option<Timestamp> {
+        let dates = std::iter::successors(Some(self.zone.to_datetime(now).date()), |date| date.tomorrow().ok());
+        let mut dates = dates.take(SEARCH_DAYS).filter(|date| self.opens_on(*date));
+        dates.find_map(|date| self.openings(date).filter(|opening| *opening > now).min())
     }
+
+    /// Like `is_open`, counts a repeated local time twice and a skipped one not at all.
+    fn openings(&self, date: Date) -> impl Iterator<Item = Timestamp> {
+        let set = |field: u64, end: i8| (0..end).filter(move |value| has(field, *value));
+        let times = set(self.hours, 24).flat_map(move |hour| set(self.minutes, 60).map(move |minute| date.at(hour, minute, 0, 0)));
+        times.flat_map(move |time| {
+            let ambiguous = self.zone.to_ambiguous_timestamp(time);
+            let candidates = [ambiguous.earlier(), ambiguous.later()].into_iter().flatten();
+            candidates.filter(move |candidate| self.zone.to_datetime(*candidate) == time)
+        })
+    }
+
+    fn opens_at(&self, time: DateTime) -> bool {
+        self.opens_on(time.date()) && has(self.hours, time.hour()) && has(self.minutes, time.minute())
+    }
+
+    fn opens_on(&self, date: Date) -> bool {
+        let day = has(self.days, date.day());
+        let weekday = has(self.weekdays, date.weekday().to_sunday_zero_offset());
+        let is_day = if self.either_day { day || weekday } else { day && weekday };
+        is_day && has(self.months, date.month())
+    }
+}
+
+/// The window's state for status. An open window has no next opening there: with `* * * * *` it would cause a write each minute.
+pub fn status(spec: &KvClusterSpec, now: Timestamp) -> Option<WindowStatus> {
+    let window = Window::parse(spec.maintenance.window.as_ref()?).ok();
+    let open = window.as_ref().is_some_and(|window| window.is_open(now));
+    let next_opening = window.filter(|_| !open).and_then(|window| window.next_opening(now)).map(Time);
+    Some(WindowStatus { open, next_opening })
+}
+
+fn has(field: u64, value: i8) -> bool {
+    (field >> value) & 1 == 1
 }
 
 /// Lists, ranges and steps. `names` stand for the values from `low` on.
@@ -102,7 +147,10 @@ fn values(text: &str, low: usize, high: usize, names: &[&str]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::cluster::validate::check_window;
 
     fn window(schedule: &str, zone: &str) -> Result<Window, Error> {
         Window::parse(&cluster::Window {
@@ -147,5 +195,46 @@ mod tests {
             assert!(window(schedule, "UTC").unwrap_err().to_string().contains("window.schedule"));
         }
         assert!(window("* * * * *", "Mars").unwrap_err().to_string().contains("window.timeZone"));
+    }
+
+    fn spec(schedule: &str, zone: &str) -> KvClusterSpec {
+        let window = json!({"schedule": schedule, "duration": "0.5h", "timeZone": zone});
+        serde_json::from_value(json!({"storage": {"size": "1Gi"}, "maintenance": {"window": window}})).unwrap()
+    }
+
+    /// In Berlin, 02:30 is skipped on 29 March 2026 and repeated on 25 October.
+    #[test]
+    fn status_has_the_next_opening_of_a_closed_window() {
+        for (schedule, zone, now, next) in [
+            ("0 23 * * SAT", "UTC", "2026-01-03T22:59:59Z", "2026-01-03T23:00:00Z"),
+            ("0 23 * * SAT", "UTC", "2026-01-03T23:30:00Z", "2026-01-10T23:00:00Z"),
+            ("0 0 31 2 MON", "UTC", "2026-01-01T00:00:00Z", "2026-02-02T00:00:00Z"),
+            ("0 0 29 2 *", "UTC", "2026-01-01T00:00:00Z", "2028-02-29T00:00:00Z"),
+            ("0 0 29 2 */7", "UTC", "2088-03-01T00:00:00Z", "2128-02-29T00:00:00Z"),
+            ("0 23 * * *", "America/New_York", "2026-01-02T01:00:00Z", "2026-01-02T04:00:00Z"),
+            ("30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", "2026-03-30T00:30:00Z"),
+            ("30 2 * * *", "Europe/Berlin", "2026-10-25T01:10:00Z", "2026-10-25T01:30:00Z"),
+        ] {
+            let spec = spec(schedule, zone);
+            let at = |time: &str| json!(status(&spec, time.parse().unwrap()));
+            assert_eq!(at(now), json!({"open": false, "nextOpening": next}), "{schedule}");
+            assert_eq!(at(next), json!({"open": true}), "{schedule}");
+            assert!(check_window(&spec, now.parse().unwrap()).is_ok(), "{schedule}");
+        }
+    }
+
+    #[test]
+    fn a_window_that_never_opens_is_an_invalid_spec() {
+        let now = "2026-01-01T00:00:00Z".parse().unwrap();
+        for (schedule, zone) in [
+            ("0 0 31 2 *", "UTC"),
+            ("0 0 31 2-6/2 *", "UTC"),
+            ("30 2 25-31 3 */7", "Europe/Berlin"),
+        ] {
+            let spec = spec(schedule, zone);
+            let message = check_window(&spec, now).unwrap_err().to_string();
+            assert!(message.contains("window.schedule") && message.contains("never opens"), "{message}");
+            assert_eq!(json!(status(&spec, now)), json!({"open": false}));
+        }
     }
 }

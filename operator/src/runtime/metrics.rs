@@ -4,11 +4,11 @@
 
 pub mod conditions;
 pub mod controller;
-mod process;
 
-use std::{sync::Arc, time::SystemTime};
+use std::sync::Arc;
 
 use hyper::{Method, StatusCode};
+use kvfleet_process_metrics::ProcessMetrics;
 use prometheus_client::{
     collector::Collector,
     encoding::prometheus_text,
@@ -16,10 +16,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use self::{
-    controller::{ControllerMetrics, Families},
-    process::Process,
-};
+use self::controller::{ControllerMetrics, Families};
 use super::{locked::Locked, watchdog::Report};
 
 type Labels = Vec<(&'static str, String)>;
@@ -42,9 +39,7 @@ impl Default for Metrics {
         let mut registry = Registry::default();
         let requests = Family::default();
         registry.register("rest_client_requests", "Requests to the API server", requests.clone());
-        registry.register_collector(Box::new(Process {
-            started: SystemTime::now(),
-        }));
+        registry.register_collector(Box::new(ProcessMetrics));
         Metrics(Arc::new(Shared {
             controllers: Families::register(&mut registry),
             registry,

@@ -119,8 +119,8 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'credentials.rotateEvery must be a duration from 10s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('10s') && duration(self) <= duration('87600h')
+                    - message: 'credentials.rotateEvery must be a duration from 10s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10s')) && n <= int(duration('87600h')))
                   secretName:
                     description: 'The Secret that receives the tenant''s name, endpoint and token. A Secret of another owner is left alone. Default: the Tenant''s name followed by `-kv-credentials`.'
                     maxLength: 253
@@ -160,11 +160,12 @@ spec:
                     minimum: 1
                     type: integer
                   maxBatchSize:
-                    description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a whole quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                    description: 'The most bytes that the values of one batch may have together, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                    - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                   maxFeeds:
                     description: 'How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster''s, or else 100.'
                     format: int64
@@ -188,16 +189,18 @@ spec:
                     type: integer
                   maxMetadataSize:
                     description: 'The most metadata of one record in bytes, names and values together, from 0 to 8Ki. Default: the cluster''s, or else 1Ki.'
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                    - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                   maxValueSize:
-                    description: 'The largest value in bytes, from 0 to 8Mi: a whole quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                    description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                    - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                 type: object
               quota:
                 description: How much the tenant may store.
@@ -209,11 +212,12 @@ spec:
                     minimum: 0
                     type: integer
                   storage:
-                    description: 'Bytes of keys, values and metadata together: a whole quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                    description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                    - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                 type: object
               rateLimit:
                 description: How much the tenant may send.
@@ -225,11 +229,12 @@ spec:
                     minimum: 1
                     type: integer
                   bytesPerSecond:
-                    description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a whole quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                    description: 'Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, with a unit if you like: 65536, 64Ki, 10Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d{1,18}([A-k]\w?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                    - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 65536, 64Ki, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                   requestsPerSecond:
                     description: |-
                       Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
@@ -259,8 +264,8 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'ttl.default must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                    - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                   max:
                     description: |-
                       The longest life that a write may ask for, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
@@ -269,13 +274,13 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'ttl.max must be a duration from 1s to 87600h, written as numbers with units: 500ms, 30s, 1h30m'
-                      rule: self.matches('^([0-9]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('87600h')
+                    - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .default
                   message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
-                  rule: '!has(self.default) || !has(self.max) || !self.default.matches(''^([0-9]+(ms|s|m|h))+$'') || !self.max.matches(''^([0-9]+(ms|s|m|h))+$'') || duration(self.default) <= duration(self.max)'
+                  rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
             required:
             - clusterRef
             type: object
@@ -386,6 +391,7 @@ spec:
                     type: integer
                   storage:
                     description: Bytes of keys, values and metadata.
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                 required:
                 - keys
@@ -409,6 +415,7 @@ spec:
                     type: integer
                   storage:
                     description: Bytes of keys, values and metadata.
+                    maxLength: 32
                     x-kubernetes-int-or-string: true
                   storagePercent:
                     description: '`storage` in percent of the quota.'

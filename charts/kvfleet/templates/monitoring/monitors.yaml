@@ -1,6 +1,7 @@
 {{- define "kvfleet.endpoint" -}}
 - port: metrics
-  interval: {{ .interval }}
+  {{- /* Prometheus reads no fractions. */}}
+  interval: {{ contains "." .interval | ternary (printf "%sms" (include "kvfleet.milliseconds" .interval)) .interval }}
   # The label `namespace` of a series is that of its KvCluster or Tenant, not the operator's.
   honorLabels: true
 {{- end }}

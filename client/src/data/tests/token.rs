@@ -55,6 +55,20 @@ async fn every_kind_of_call_reads_the_token_file_again_after_a_401() {
 }
 
 #[tokio::test]
+async fn a_token_file_may_have_a_byte_order_mark_or_be_utf16() {
+    let server = Server::start([unauthorized(), response(204, &["kv-existed: true"], "")]).await;
+    let directory = secret("encoded", &server);
+    fs::write(directory.join("token"), "\u{FEFF}first\r\n").unwrap();
+    let client = Client::from_secret(&directory).unwrap();
+    let utf16: Vec<u8> = "\u{FEFF}second\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(directory.join("token"), utf16).unwrap();
+
+    assert!(client.delete("a").await.unwrap());
+    assert_eq!(tokens(&server), ["first", "second"]);
+    fs::remove_dir_all(directory).unwrap();
+}
+
+#[tokio::test]
 async fn an_unchanged_or_missing_token_file_leaves_the_refusal() {
     let server = Server::start([unauthorized(), unauthorized()]).await;
     let directory = secret("unchanged", &server);

@@ -16,7 +16,7 @@ import httpx
 
 from . import arguments, envelopes
 from .changes import Changes
-from .credentials import TokenFile
+from .credentials import TokenFile, read_text
 from .errors import Refused, Unexpected
 from .headers import METADATA, metadata, record_revision, required, stated_revision, without_metadata_header
 from .importing import import_all
@@ -109,7 +109,7 @@ class Client:
         After a 401 it reads ``token`` again, and repeats the request if the token was rotated.
         """
         endpoint, token, ca = (Path(directory) / name for name in _ENTRIES)
-        client = cls(endpoint.read_text(), token.read_text(), ca=ca if ca.exists() else None)
+        client = cls(read_text(endpoint), read_text(token), ca=ca if ca.exists() else None)
         client._auth = TokenFile(token)
         return client
 

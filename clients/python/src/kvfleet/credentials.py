@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Generator
 from pathlib import Path
 
 import httpx
+
+
+def read_text(path: Path) -> str:
+    """Reads a file in UTF-8, UTF-16 or UTF-32, with or without a byte order mark."""
+    data = path.read_bytes()
+    return data.decode(json.detect_encoding(data))
 
 
 class TokenFile(httpx.Auth):
@@ -14,7 +21,7 @@ class TokenFile(httpx.Auth):
     def __init__(self, path: Path) -> None:
         # The program may change its working directory. The path is not resolved, because the kubelet replaces a symbolic link in it.
         self._path = path.absolute()
-        self._token = self._path.read_text().strip()
+        self._token = read_text(self._path).strip()
 
     def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
         sent = self._token
@@ -23,7 +30,7 @@ class TokenFile(httpx.Auth):
         if response.status_code != 401:
             return
         try:
-            current = self._path.read_text().strip()
+            current = read_text(self._path).strip()
         except (OSError, UnicodeError):
             return
         if current and current != sent:

@@ -28,16 +28,16 @@ fn of_length(text: &str) -> Result<Ttl, Failure> {
         return Ok(Ttl::Never);
     }
     // A bare number is seconds.
-    let seconds = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let length = if seconds {
-        text.parse::<u64>().ok().and_then(|seconds| seconds.checked_mul(1_000))
+    let is_bare = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let length = if is_bare {
+        duration_ms(&format!("{text}s"))
     } else {
         duration_ms(text)
     };
     match length {
         None => Err(invalid(
             "ttl",
-            "write seconds (90) or a duration such as 90s, 1h30m or 500ms; 0 = no expiry",
+            "write seconds (90) or a duration such as 90s, 1.5h or 1d12h (units: w, d, h, m, s, ms); 0 = no expiry",
         )),
         Some(0) => Ok(Ttl::Never),
         Some(length) if length < bounds::TTL_MIN_MS => Err(invalid("ttl", "a record lives at least one second; 0 = no expiry")),
@@ -52,7 +52,7 @@ fn of_moment(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
     if matches!(text, "null" | "0") {
         return Ok(Ttl::Never);
     }
-    let detail = "write a moment in RFC 3339 (2030-01-31T12:00:00Z) or in Unix milliseconds; 0 = never";
+    let detail = "write a moment in RFC 3339, with its time zone (2030-01-31T12:00:00Z), or in Unix milliseconds; 0 = never";
     let moment = time::from_text(text).ok_or_else(|| invalid("expires_at", detail))?;
     if moment <= now_ms {
         return Err(invalid(
@@ -111,6 +111,12 @@ mod tests {
             ("ttl=1m500ms", Ttl::For(60_500)),
             ("ttl=1000ms", Ttl::For(1_000)),
             ("ttl=87600h", Ttl::For(bounds::TTL_MAX_MS)),
+            ("ttl=7d", Ttl::For(604_800_000)),
+            ("ttl=1w", Ttl::For(604_800_000)),
+            ("ttl=1.5h", Ttl::For(5_400_000)),
+            ("ttl=1.5", Ttl::For(1_500)),
+            ("ttl=90.0", Ttl::For(90_000)),
+            ("expires_at=2026-11-21T14:00:00+01:00", Ttl::Until(1_795_266_000_000)),
             ("ttl=0", Ttl::Never),
             ("ttl=0h", Ttl::Never),
             ("ttl=0ms", Ttl::Never),
@@ -125,8 +131,11 @@ mod tests {
             "ttl=soon",
             "ttl=-1",
             "ttl=-5s",
-            "ttl=1.5s",
-            "ttl=1d",
+            "ttl=1y",
+            "ttl=.",
+            "ttl=1.2.3",
+            "ttl=0.0001",
+            "ttl=522w",
             "ttl=s",
             "ttl=5+s",
             "ttl=999ms",

@@ -147,6 +147,7 @@ pub(in crate::http) enum Verb {
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct If {
     revision: Option<u64>,
+    #[serde(default, deserialize_with = "super::boolean::optional")]
     exists: Option<bool>,
 }
 
@@ -156,6 +157,7 @@ pub(in crate::http) struct If {
 pub(in crate::http) struct SentCheck {
     key: String,
     revision: Option<u64>,
+    #[serde(default, deserialize_with = "super::boolean::optional")]
     exists: Option<bool>,
 }
 

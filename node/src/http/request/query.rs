@@ -52,13 +52,10 @@ impl Query {
         Ok(Some(number))
     }
 
-    /// `true` or `false`.
+    /// A boolean in any common spelling; false if absent.
     pub(in crate::http) fn flag(&mut self, name: &str) -> Result<bool, Failure> {
-        match self.take(name)?.as_deref() {
-            None | Some("false") => Ok(false),
-            Some("true") => Ok(true),
-            Some(_) => Err(refuse::parameter(name, "it is true or false")),
-        }
+        let Some(text) = self.take(name)? else { return Ok(false) };
+        kvfleet_units::boolean::parse(&text).map_err(|_| refuse::parameter(name, "it is true or false"))
     }
 
     /// Refuses what is left.

@@ -36,7 +36,7 @@ const BESIDE: u64 = 1 << 20;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Batch<'b> {
-    #[serde(default = "whole")]
+    #[serde(default = "whole", deserialize_with = "crate::http::request::boolean::required")]
     atomic: bool,
     #[serde(borrow)]
     ops: List<Sent<'b>>,

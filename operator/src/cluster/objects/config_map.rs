@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::{
     metadata::metadata,
+    otlp::SecretFile,
     paths::{CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
 };
 use crate::{cluster::validate::Validated, hash};
@@ -27,6 +28,12 @@ struct NodeFile<'a> {
     #[serde(flatten)]
     replication: &'a Replication,
     log_format: LogFormat,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    otlp_endpoint: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    otlp_ca_file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    otlp_headers_file: Option<String>,
 }
 
 pub(super) fn build(validated: &Validated) -> ConfigMap {
@@ -38,6 +45,9 @@ pub(super) fn build(validated: &Validated) -> ConfigMap {
         token_keys: format!("{}/{}", JWT_DIR, JWKS),
         replication: &validated.spec.replication,
         log_format: validated.spec.logging.format,
+        otlp_endpoint: validated.spec.otlp.as_ref().map(|otlp| otlp.endpoint.as_str()),
+        otlp_ca_file: SecretFile::ca(&validated.spec).map(|file| file.path()),
+        otlp_headers_file: SecretFile::headers(&validated.spec).map(|file| file.path()),
     };
     let text = serde_json::to_string_pretty(&file).expect("a struct of texts and numbers is always JSON");
     ConfigMap {
@@ -75,5 +85,22 @@ mod tests {
         for key in file.keys() {
             assert!(known.split(' ').any(|known| known == key), "{key}");
         }
+    }
+
+    #[test]
+    fn fractions_and_days_are_rewritten_for_earlier_members_and_other_texts_are_kept() {
+        let built = |replication: &str| {
+            let spec = format!("{{storage: {{size: 1Gi}}, replication: {{{replication}}}}}");
+            let validated = validate(&observed(&spec), &config()).unwrap();
+            let text = build(&validated).data.unwrap().remove(CONFIG_FILE).unwrap();
+            (text, super::super::build(&validated).spec_hash)
+        };
+        assert_eq!(
+            built("heartbeatInterval: 0.25s, electionTimeout: 0.0005d, compressAbove: 1.5Mi"),
+            built("heartbeatInterval: 250ms, electionTimeout: 43200ms, compressAbove: 1536Ki")
+        );
+        assert_eq!(built("heartbeatInterval: 0.075s"), built(""));
+        let (text, _) = built("heartbeatInterval: 1000ms, electionTimeout: 0m60s, compressAbove: 1024Ki");
+        assert!(["1000ms", "0m60s", "1024Ki"].iter().all(|written| text.contains(written)), "{text}");
     }
 }

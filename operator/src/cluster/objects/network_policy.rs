@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use kvfleet_crds::{
     KvClusterSpec,
-    cluster::{FromNamespaces, ServiceType},
+    cluster::{FromNamespaces, Otlp, ServiceType},
     names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, labelled},
 };
 
@@ -43,6 +43,26 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
         from,
         ports: Some(ports("TCP", numbers)),
     };
+    let egress = [
+        NetworkPolicyEgressRule {
+            to: Some(members.clone()),
+            ports: Some(ports("TCP", &BETWEEN_MEMBERS)),
+        },
+        // To any address: a resolver may be a pod of any namespace, or a cache on the node.
+        NetworkPolicyEgressRule {
+            to: None,
+            ports: Some([ports("UDP", &DNS), ports("TCP", &DNS)].concat()),
+        },
+    ];
+    let collector = validated
+        .spec
+        .otlp
+        .as_ref()
+        .and_then(Otlp::port)
+        .map(|port| NetworkPolicyEgressRule {
+            to: Some(wanted.otlp_to.clone()).filter(|peers| !peers.is_empty()),
+            ports: Some(ports("TCP", &[port])),
+        });
     Some(NetworkPolicy {
         metadata: metadata(validated, names.network_policy(), names.labels()),
         spec: Some(NetworkPolicySpec {
@@ -51,20 +71,10 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
             ingress: Some(vec![
                 ingress(clients(&validated.spec), &[PORT_DATA]),
                 ingress(Some(scrapers), &[PORT_METRICS]),
-                ingress(Some(members.clone()), &BETWEEN_MEMBERS),
+                ingress(Some(members), &BETWEEN_MEMBERS),
                 ingress(Some(vec![operator]), &[PORT_ADMIN]),
             ]),
-            egress: Some(vec![
-                NetworkPolicyEgressRule {
-                    to: Some(members),
-                    ports: Some(ports("TCP", &BETWEEN_MEMBERS)),
-                },
-                // To any address: a resolver may be a pod of any namespace, or a cache on the node.
-                NetworkPolicyEgressRule {
-                    to: None,
-                    ports: Some([ports("UDP", &DNS), ports("TCP", &DNS)].concat()),
-                },
-            ]),
+            egress: Some(egress.into_iter().chain(collector).collect()),
         }),
     })
 }

@@ -12,7 +12,7 @@ use k8s_openapi::{
 use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER};
 
 use super::{
-    inherited,
+    inherited, otlp,
     paths::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
     placement, security,
 };
@@ -84,6 +84,12 @@ fn container(validated: &Validated) -> Container {
         read_only: read_only.then_some(true),
         ..VolumeMount::default()
     };
+    let mounts = [
+        mount("config", CONFIG_DIR, true),
+        mount("peer-tls", TLS_DIR, true),
+        mount("jwt", JWT_DIR, true),
+        mount(ClusterNames::claim_template(), DATA_DIR, false),
+    ];
     let advertise = names.pod_host(&validated.namespace, "$(KVNODE_NAME)");
     Container {
         name: "kvnode".to_owned(),
@@ -120,12 +126,7 @@ fn container(validated: &Validated) -> Container {
         liveness_probe: Some(probe("/livez", 10, 3, 5)),
         resources: resources(&validated.spec).to_requirements(),
         security_context: Some(security::container(&validated.spec)),
-        volume_mounts: Some(vec![
-            mount("config", CONFIG_DIR, true),
-            mount("peer-tls", TLS_DIR, true),
-            mount("jwt", JWT_DIR, true),
-            mount(ClusterNames::claim_template(), DATA_DIR, false),
-        ]),
+        volume_mounts: Some(mounts.into_iter().chain(otlp::mounts(&validated.spec)).collect()),
         ..Container::default()
     }
 }
@@ -187,5 +188,5 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
         // The private key beside it is not for members.
         secret("jwt", names.jwt_secret(), &[JWKS]),
     ];
-    files.into_iter().chain(data).collect()
+    files.into_iter().chain(data).chain(otlp::volumes(&validated.spec)).collect()
 }

@@ -59,7 +59,9 @@ pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
         let window = observed.cluster.spec.maintenance.window.as_ref()?;
         (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
             let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
-            format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}): remove the field to restart now")
+            let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
+            let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
+            format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}){opens}: remove the field to restart now")
         })
     })
 }

@@ -35,6 +35,7 @@ pub(in crate::http) struct SentRecord<'b> {
     created_at: Option<IgnoredAny>,
     updated_at: Option<IgnoredAny>,
     /// This and the following members belong to the end line.
+    #[serde(default, deserialize_with = "crate::http::request::boolean::optional")]
     end: Option<bool>,
     count: Option<u64>,
     start_after: Option<IgnoredAny>,

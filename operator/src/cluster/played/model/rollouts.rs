@@ -190,5 +190,5 @@ fn a_mistake_in_the_window_holds_only_restarts() {
     world.settle();
     assert!(world.voters().all(|seat| seat.id != lost));
     assert_eq!(world.tags(), [OLD; 3]);
-    assert!(crate::cluster::validate::check_window(&world.cluster.spec).is_err());
+    assert!(crate::cluster::validate::check_window(&world.cluster.spec, Default::default()).is_err());
 }

@@ -1,0 +1,100 @@
+"""Durations, quantities, times, booleans and file encodings, as people and their tools write them."""
+
+import subprocess
+from datetime import datetime, timedelta, timezone
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+
+import httpx
+import pytest
+
+import member as members
+from kvfleet import Client
+
+
+@pytest.fixture(scope="module")
+def http(tmp_path_factory):
+    flags = ("--dev=True", "--history-retention=0.5d", "--disk-reserve=15.5Mi")
+    with members.alone(tmp_path_factory.mktemp("spellings"), *flags) as member:
+        headers = {"Authorization": f"Bearer {member.tokens['demo']}"}
+        with httpx.Client(base_url=member.endpoint("demo"), headers=headers, timeout=members.PATIENCE) as client:
+            yield client
+
+
+def expiry(http, key):
+    return datetime.fromisoformat(http.get(f"/keys/{key}").headers["KV-Expires"].replace("Z", "+00:00"))
+
+
+@pytest.mark.parametrize(("ttl", "hours"), [("7d", 168), ("1w", 168), ("1.5h", 1.5), ("1d12h", 36), (5400.5, 1.5)])
+def test_a_ttl_has_days_weeks_and_fractions(http, ttl, hours):
+    put = http.put(f"/keys/query?ttl={ttl}", content="x", headers={"KV-Timeout": "0.5m"}).raise_for_status()
+    http.post("/batch", json={"ops": [{"op": "put", "key": "body", "value": "x", "ttl": ttl}]}).raise_for_status()
+    for key in ("query", "body"):
+        lifetime = expiry(http, key) - parsedate_to_datetime(put.headers["Date"])
+        assert round(lifetime / timedelta(minutes=30)) == hours * 2
+
+
+@pytest.mark.parametrize("form", ["%Y-%m-%dT%H:%M:%S+01:00", "%Y-%m-%d %H:%M:%S%z", "%Y-%m-%dT%H:%M+01"])
+def test_a_time_has_an_unescaped_offset(http, form):
+    wanted = (datetime.now(timezone(timedelta(hours=1))) + timedelta(days=1)).replace(second=0, microsecond=0)
+    http.put(f"/keys/offset?expires_at={wanted.strftime(form)}", content="x").raise_for_status()
+    assert expiry(http, "offset") == wanted
+
+
+@pytest.mark.parametrize(("yes", "no"), [("True", "False"), ("TRUE", "FALSE"), (1, 0), ("yes", "no")])
+def test_a_boolean_has_the_common_spellings(http, yes, no):
+    http.put("/keys/flag", content="x").raise_for_status()
+    for spelling, meaning in ((yes, True), (no, False)):
+        (item,) = http.get(f"/keys?prefix=flag&keys_only={spelling}").raise_for_status().json()["items"]
+        assert ("value" in item or "value_base64" in item) != meaning
+        put = {"op": "put", "key": "flag", "value": "x", "if": {"exists": spelling}}
+        assert http.post("/batch", json={"atomic": yes, "ops": [put]}).status_code == (200 if meaning else 412)
+
+
+def test_an_empty_boolean_deletes_nothing(http):
+    assert http.delete("/keys?all=").status_code == 400
+
+
+def member_files(directory: Path) -> tuple[list[str], list[Path]]:
+    """The command of a member of a cluster, and every file that it reads."""
+    kvnode = members.program(directory)
+    made = subprocess.run([*kvnode, "certs", "--out", directory], check=True, stdout=subprocess.PIPE, text=True)
+    peer, *ports = members.free_ports(1 + len(members.PORTS))
+    (directory / "tenants.yaml").write_text("# Zoë's\ntenants:\n- {name: acme, quota: {storage: 1.5Mi}, ttl: {default: 7d}}\n")
+    (directory / "node.yaml").write_text(
+        f"clusterId: {made.stdout.strip()}\nname: a\nbootstrap: yes\ndrainDelay: 0s\ndiskReserve: 16Mi\n"
+        f"peerListen: 127.0.0.1:{peer}\nmembers: a=127.0.0.1:{peer}\ndataDir: {directory}/data\ntlsDir: {directory}\n"
+        f"tokenKeys: {directory}/jwks.json\nsigningKey: {directory}/jwt.pem\ntenants: {directory}/tenants.yaml\n"
+        f"credentialsDir: {directory}/tokens\n"
+    )
+    listen = [f"--{name}=127.0.0.1:{port}" for name, port in zip(members.PORTS, ports, strict=True)]
+    return [*kvnode, f"--config={directory}/node.yaml", *listen], [directory / name for name in FILES]
+
+
+FILES = ("node.yaml", "tenants.yaml", "jwks.json", "jwt.pem", "ca.crt", "tls.crt", "tls.key")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_member_starts_from_files_saved_on_windows(tmp_path, encoding):
+    command, files = member_files(tmp_path)
+    for file in files:
+        file.write_text(file.read_text(), encoding=encoding, newline="\r\n")
+    with members._running(command, tmp_path / "log") as process:
+        token = members._until(process, tmp_path / "log", lambda: members._tokens(tmp_path / "tokens").get("acme"))
+        endpoint = command[-len(members.PORTS)].replace("--listen=", "http://") + "/api/v1/tenants/acme"
+        for name, text in (("endpoint", endpoint), ("token", token)):
+            (tmp_path / "tokens" / name).write_text(f"{text}\r\n", encoding=encoding)
+        with Client.from_secret(tmp_path / "tokens").repeating(members.PATIENCE) as client:
+            assert client.put("a", "1").revision > 0
+
+
+@pytest.mark.parametrize(("name", "encoding", "named"), [*((name, "utf-32", "UTF-32") for name in FILES), (FILES[1], "cp1252", "1252")])
+def test_another_encoding_is_named_with_its_file(tmp_path, name, encoding, named):
+    command, _ = member_files(tmp_path)
+    (tmp_path / name).write_text((tmp_path / name).read_text(), encoding=encoding)
+    ended = subprocess.run(command, check=False, capture_output=True, text=True, timeout=members.PATIENCE)
+    message = ended.stderr.splitlines()[-1]
+    assert ended.returncode != 0
+    assert name in message
+    assert named in message
+    assert "permissions" not in message

@@ -1830,7 +1830,7 @@ spec:
                   message: 'storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out'
                   rule: self.engine != 'memory' || (self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')
                 - fieldPath: .size
-                  message: 'storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it'
+                  message: 'storage.size must be at least 1Gi with storage.engine memory: the log, the journal and the reserve take about 300Mi of it'
                   rule: self.engine != 'memory' || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
                 - fieldPath: .size
                   message: 'storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want'

@@ -77,7 +77,7 @@ fn storage_rules() -> Rules {
                 "!{} || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0",
                 rules::is_quantity("self.size")
             ),
-            "storage.size must be at least 1Gi with storage.engine memory: the log and the reserve take up to 640Mi of it",
+            "storage.size must be at least 1Gi with storage.engine memory: the log, the journal and the reserve take about 300Mi of it",
         ),
         only_volumes(
             "size",

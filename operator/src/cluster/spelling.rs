@@ -37,7 +37,7 @@ pub fn record(spec: &KvClusterSpec) -> Option<String> {
 
 /// The spec, respelled so that it has the hash of the StatefulSet, a pod or the last good template, if equal values can give one of them.
 pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
-    let spec = &observed.cluster.spec;
+    let spec = &with_portable_units(observed.cluster.spec.clone());
     let set = observed.set.iter().map(|set| (set.spec_hash.as_ref(), set.amounts.as_ref()));
     let pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
     let last_good = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.last_good.as_ref());
@@ -58,6 +58,16 @@ pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
         (are_equal(&values(&candidate), &values(spec)) && spec_hash(&candidate, image) == *hash?).then_some(candidate)
     });
     respelled.unwrap_or_else(|| spec.clone())
+}
+
+/// Rewrites the texts that reach a pod or its ConfigMap: a member of an earlier release reads no fractions, days or weeks.
+fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
+    let replication = &mut spec.replication;
+    replication.heartbeat_interval = replication.heartbeat_interval.portable();
+    replication.election_timeout = replication.election_timeout.portable();
+    replication.compress_above = replication.compress_above.portable();
+    spec.storage.size = spec.storage.size.portable();
+    spec
 }
 
 /// The amounts that a pod gets, including default requests and those that Kubernetes derives from limits.

@@ -106,18 +106,8 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         when_deleted: spec.storage.retention.when_deleted,
         settings,
         operator_namespace: config.namespace.clone(),
-        spec: with_portable_units(running_spec),
+        spec: running_spec,
     })
-}
-
-/// Rewrites the texts that reach a pod or its ConfigMap: a member of an earlier release reads no fractions, days or weeks.
-fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
-    let replication = &mut spec.replication;
-    replication.heartbeat_interval = replication.heartbeat_interval.portable();
-    replication.election_timeout = replication.election_timeout.portable();
-    replication.compress_above = replication.compress_above.portable();
-    spec.storage.size = spec.storage.size.portable();
-    spec
 }
 
 /// A cluster that names no tag keeps the image that runs, if it is of the wanted repository: a newer operator restarts no member, and a tag

@@ -74,7 +74,8 @@ async fn one_of_concurrent_writes_with_the_same_list_wins() {
 async fn reads_combine_header_lines_and_ignore_date_conditions() {
     let client = Client::new().await;
     client.put("a", "1").await;
-    let cases: &[(&str, &[(&str, &str)], u16)] = &[
+    type Headers<'a> = &'a [(&'a str, &'a str)];
+    let cases: &[(&str, Headers<'_>, u16)] = &[
         ("GET keys/a", &[("if-none-match", r#""x""#), ("if-none-match", r##"W/"#""##)], 304),
         ("GET keys/a", &[("if-match", r#""x""#), ("if-match", r##""#""##)], 200),
         ("GET keys/a", &[("if-modified-since", DATE)], 200),

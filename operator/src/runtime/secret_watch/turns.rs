@@ -117,7 +117,7 @@ mod tests {
             let secrets = Arc::new(SecretChanges::default());
             (0..=FEW).for_each(|number| secrets.watch(&number.to_string()));
             let api: Api<Secret> = Api::namespaced(in_turns(Client::new(server, "default"), secrets), "a");
-            let events = watch::events(api, watch::config()).for_each(|event| std::future::ready(drop(event.unwrap())));
+            let events = watch::events(api, watch::config()).for_each(|event| async move { drop(event.unwrap()) });
             tokio::time::timeout(ROUND * ROUNDS, events).await.unwrap_err();
             let served = *served.lock();
             assert!(

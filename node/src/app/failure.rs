@@ -117,7 +117,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
         Refusal::KeyNotFound => key_not_found(),
         Refusal::KindMismatch { found } => {
             let detail = format!(
-                "the record is of kind {}, and this is for another one; PUT may change its kind",
+                "the record is of kind {}, and this call needs another kind; name the kind when you create it, or replace it by PUT with KV-Kind",
                 found.as_str()
             );
             Failure::new(Code::KindMismatch, detail)
@@ -173,7 +173,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
         }
         Refusal::TimestampInFuture { now_ms } => {
             let detail = format!(
-                "the timestamp is more than 5 s ahead of the cluster's clock, which says {now_ms} (Unix milliseconds): set the client's clock"
+                "the timestamp is more than 5 s ahead of the cluster's clock, which says {now_ms} (Unix milliseconds): check the unit, then the client's clock"
             );
             Failure::new(Code::TimestampInFuture, detail).pointer("timestamp")
         }

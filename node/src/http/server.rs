@@ -55,7 +55,7 @@ use crate::{
 /// balancers usually keep an idle connection, so that they close it and not we, under a request that is on its way.
 const HEAD: Duration = Duration::from_secs(75);
 
-/// Where hyper itself stops reading a head: far above the limits that the handler checks.
+/// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
 const HARD_HEAD_BYTES: usize = 128 << 10;
 
 /// Time for which a server that shuts down still drains a refused body.

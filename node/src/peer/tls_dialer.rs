@@ -19,7 +19,7 @@ use crate::tls::TlsDirectory;
 
 /// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
-/// How long a dial by name may stay silent before the source of the member's last hello is tried, and how long that may stay silent.
+/// The delay before a dial also tries the source of the member's last hello, and the connect timeout of that attempt.
 const SOURCE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How many hellos of a member start a lookup, in one dial: as many as there are lanes.
 const MOST_EXTRA_LOOKUPS: usize = 4;

@@ -1,5 +1,5 @@
-//! The kind of a value. In: `KV-Kind`, else `Content-Type`; and the value. Out: the kind, when the value fits it. The value is never
-//! changed: JSON is only looked at.
+//! The kind of a value. In: `KV-Kind`, else `Content-Type`; and the value. Out: the kind, when the value fits it. Only the text encoding
+//! of JSON and of a list is ever changed.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use kvfleet_api::{Code, header as kv};
@@ -29,6 +29,16 @@ pub(in crate::http) struct Declared {
 }
 
 impl Declared {
+    /// Converts a JSON value or a list to UTF-8 without a byte order mark. Other kinds keep their bytes, and so does a value whose media
+    /// type names UTF-16, because that type would be stored with it.
+    pub(in crate::http) fn decode(&self, value: bytes::Bytes) -> Result<bytes::Bytes, Failure> {
+        let names_utf16 = |media: &str| media.as_bytes().windows(6).any(|word| word.eq_ignore_ascii_case(b"utf-16"));
+        if matches!(self.kind, Kind::Json | Kind::List) && !self.content_type.as_deref().is_some_and(names_utf16) {
+            return crate::json::to_utf8(value);
+        }
+        Ok(value)
+    }
+
     /// Before the body is read.
     pub(in crate::http) fn of(headers: &HeaderMap) -> Result<Self, Failure> {
         let content_type = headers::text(headers, &header::CONTENT_TYPE)?;

@@ -50,9 +50,9 @@ pub(in crate::http) struct Sent<'b> {
     /// Of `add`: how much, and between which bounds the sum must stay. Digits, in quotes or not.
     #[serde(borrow, default, deserialize_with = "there")]
     add: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow)]
     min: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow)]
     max: Option<&'b RawValue>,
     /// Of `push`: an array of strings.
     #[serde(borrow, default, deserialize_with = "there")]
@@ -62,7 +62,7 @@ pub(in crate::http) struct Sent<'b> {
     /// Of both: where.
     end: Option<End>,
     /// When it happened, says the client.
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow)]
     timestamp: Option<&'b RawValue>,
 }
 
@@ -478,9 +478,9 @@ impl Change<'_> {
 pub(in crate::http) struct Sum<'b> {
     #[serde(borrow)]
     add: &'b RawValue,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow)]
     min: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow)]
     max: Option<&'b RawValue>,
     #[serde(borrow, default, deserialize_with = "there")]
     ttl: Option<&'b RawValue>,

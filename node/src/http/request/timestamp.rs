@@ -7,7 +7,7 @@ use super::{query::Query, refuse};
 use crate::{http::time, json, problem::Failure};
 
 const FORM: &str = "write a moment in RFC 3339 (2026-01-31T12:00:00.25Z) or as a number (Unix milliseconds, not seconds)";
-const IN_SECONDS: &str = "the moment is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";
+const IN_SECONDS: &str = "the time is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";
 
 /// Unix seconds of the years 1973 to 5138. Smaller numbers are accepted, because clients may use them as a logical clock.
 const UNIX_SECONDS: Range<u64> = 100_000_000..100_000_000_000;

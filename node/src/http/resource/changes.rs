@@ -116,6 +116,8 @@ fn form_of(call: &Call) -> Form {
     let offers = [
         ("application/json", Form::Json),
         (stream::LINES, Form::Lines),
+        ("application/ndjson", Form::Lines),
+        ("application/jsonl", Form::Lines),
         (stream::EVENTS, Form::Events),
     ];
     accept::choose(call.headers(), &offers).unwrap_or(Form::Json)

@@ -143,9 +143,10 @@ impl Waiting {
         conflict: Conflict,
         done: &mut Imported,
     ) -> Result<(), Failure> {
-        done.end_seen = sent.is_end()?;
-        if done.end_seen {
-            return sent.check_count(std::mem::take(&mut done.since_end));
+        done.end_seen = false;
+        if sent.is_end()? {
+            done.end_seen = sent.check_count(std::mem::take(&mut done.since_end))?;
+            return Ok(());
         }
         done.since_end += 1;
         let expires_at = sent.expires_at();
@@ -258,7 +259,10 @@ fn told(Failure(mut problem): Failure, line: u64, done: &Imported) -> Failure {
         problem.detail
     );
     if matches!(problem.code, Code::InvalidBody | Code::InvalidKey | Code::InvalidTtl) {
-        problem.pointer = Some(format!("/{line}{}", problem.pointer.unwrap_or_default()));
+        // A pointer without a leading slash names a header, not a member of the line.
+        let pointer = problem.pointer.unwrap_or_default();
+        let is_header = !pointer.is_empty() && !pointer.starts_with('/');
+        problem.pointer = Some(if is_header { pointer } else { format!("/{line}{pointer}") });
     }
     Failure(problem)
 }

@@ -55,7 +55,7 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
     let media = declared.content_type.as_deref().map(media_type).unwrap_or_default();
     let value = match media.as_str() {
         "application/merge-patch+json" | "application/json-patch+json" => json::to_utf8(value)?,
-        _ => value,
+        _ => declared.decode(value)?,
     };
     let preferred = Returned::preferred(call.headers());
     let payload = match media.as_str() {

@@ -53,6 +53,7 @@ pub(in crate::http) async fn put(call: &mut Call, tenant: String, in_path: Optio
     let memory = call.port.app.memory(&admission);
     // The share of a large body is held until the write is answered: as long as it waits for a leader or a disk, it is in memory.
     let Received { value, share } = call.upload.read(limit, Some(memory), || value_too_large(limit)).await?;
+    let value = declared.decode(value)?;
     kind::check(declared.kind, &value)?;
 
     let Declared { kind, content_type } = declared;

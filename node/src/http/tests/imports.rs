@@ -58,7 +58,8 @@ async fn a_resumed_export_can_be_appended_to_its_first_part() {
     let rest = client.ask("GET export?start_after=k1").await.body;
     let rest = std::str::from_utf8(&rest).unwrap();
     let imported = import(&client, records(0..2) + rest).await.json();
-    assert_eq!((&imported["imported"], &imported["end_seen"]), (&json!(5), &json!(true)));
+    assert_eq!((&imported["imported"], &imported["end_seen"]), (&json!(5), &json!(false)));
+    assert_eq!(import(&client, rest.to_owned()).await.json()["end_seen"], true);
     let (_, shortened) = rest.split_once('\n').unwrap();
     assert_eq!(import(&client, shortened.to_owned()).await.status, 400);
 }

@@ -94,6 +94,8 @@ async fn a_voter_that_is_lost_is_replaced_at_its_own_address() {
 
     // The new one counts: with another voter gone, writes still find a majority.
     fleet.stop(third).await;
+    // A write that is sent to the stopped leader has an unknown outcome.
+    fleet.leader().await;
     fleet.put(new, "with", "two").await;
 }
 

@@ -16,6 +16,8 @@ const TENANT: TenantId = TenantId(1);
 /// A group whose tenant `t` is a cache that is full with `a`, `b` and `c`; its leader, and another member.
 async fn full() -> (Fleet, usize, usize) {
     let (fleet, leader, [other, _]) = Fleet::led().await;
+    // Another leader would not know the reads that this one was told of.
+    fleet.disable_election_timers(&[0, 1, 2]);
     let knows = |group: &Group| group.parts.core.views.peek().level() >= Level::CONTRACT;
     fleet.until(leader, "at the level of caches", knows).await;
     set_quota(fleet.group(leader), 2, 3).await;

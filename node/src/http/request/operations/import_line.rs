@@ -83,11 +83,12 @@ impl<'b> SentRecord<'b> {
         raw.iter().any(Option::is_some) || others.contains(&true)
     }
 
-    /// Compares the `count` of an end line with the number of records since the previous end line.
+    /// Compares the `count` of an end line with the number of records since the previous end line. Returns false if the end line of a
+    /// resumed export counts fewer: it was appended to its first part, so the count cannot show that nothing is missing.
     ///
     /// # Errors
-    /// When they differ. A resumed export may be appended to its first part, so its end line may count fewer.
-    pub(in crate::http) fn check_count(&self, records: u64) -> Result<(), Failure> {
+    /// When they differ otherwise.
+    pub(in crate::http) fn check_count(&self, records: u64) -> Result<bool, Failure> {
         match self.count {
             Some(count) if count > records || (count < records && self.start_after.is_none()) => {
                 let detail = format!(
@@ -95,7 +96,7 @@ impl<'b> SentRecord<'b> {
                 );
                 Err(invalid("/count", &detail))
             }
-            _ => Ok(()),
+            count => Ok(count.is_none_or(|count| count == records)),
         }
     }
 

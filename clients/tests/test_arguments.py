@@ -1,5 +1,6 @@
 """Arguments as people write them work in the Python client, or raise an error that says what to write."""
 
+import json
 from datetime import timedelta
 
 import pytest
@@ -70,3 +71,69 @@ def test_a_wrong_type_is_named(client, call, remedy):
 def test_metadata_with_a_line_break_is_refused_by_name(member):
     with member.client("acme").repeating(1) as client, pytest.raises(Refused, match="note"):
         client.put("k", "v", meta={"note": "two\nlines"})
+
+
+@pytest.mark.parametrize(
+    ("call", "remedy"),
+    [
+        (lambda client: client.patch("doc", merge=json.dumps({"b": 1})), r"merge .* json\.loads"),
+        (lambda client: client.patch("doc", merge=" {'b': 1}"), r"merge .* dict"),
+        (lambda client: client.patch("doc", merge=b'{"b":1}'), r"merge .* json\.loads"),
+        (lambda client: client.patch("doc", merge=[{"op": "remove", "path": "/a"}]), r"merge .* steps="),
+        (lambda client: client.patch("doc", steps='[{"op":"remove","path":"/a"}]'), r"steps .* list"),
+        (lambda client: client.patch("doc", steps={"op": "remove", "path": "/a"}), r"steps .* list"),
+        (lambda client: client.push("q", {"job": "1"}), r"values .* \[json\.dumps"),
+        (lambda client: client.push("q", b"job"), r"values .* list"),
+        (lambda client: client.batch([Operation.push("q", {"job": "1"})]), r"values .* \[json\.dumps"),
+        (lambda client: client.put("k", "v", ttl=True), r"ttl=True .* seconds"),
+        (lambda client: client.patch("doc", ttl=True), r"ttl=True .* seconds"),
+        (lambda client: client.create("k", "v", ttl=True), r"ttl=True .* seconds"),
+        (lambda client: client.add("k", 1, ttl=True), r"ttl=True .* seconds"),
+        (lambda client: client.get("doc", consistency="bounded", max_staleness=True), r"max_staleness=True .* seconds"),
+    ],
+)
+def test_a_mistaken_argument_is_named_and_writes_nothing(client, call, remedy):
+    client.create("doc", {"a": 1})
+    before = client.scan().items
+    with pytest.raises((TypeError, ValueError), match=remedy):
+        call(client)
+    assert client.scan().items == before
+
+
+@pytest.mark.parametrize("document", ["paid", 5, None, [], [{"op": "x"}]], ids=repr)
+def test_a_merge_patch_that_is_no_object_replaces_the_document(client, document):
+    client.create("doc", {"a": 1}, ttl=60)
+    record = client.patch("doc", merge=document, ttl=False).record
+    assert (json.loads(record.value), record.expires_at) == (document, None)
+
+
+@pytest.mark.parametrize("count", [80, 95, 150])
+def test_many_metadata_entries_are_written(client, count):
+    def entries(text):
+        return {f"m{number}": text for number in range(count)}
+
+    written = client.put("k", "x", meta=entries("a"))
+    assert client.get_many(["k"]).items[0].meta == entries("a")
+    assert client.repeating(1).update("k", "", meta=entries("b"), if_revision=written.revision).record.meta == entries("b")
+    assert client.patch("k", meta=entries("")).record.meta == {}
+
+
+def test_update_sets_a_counter_to_an_int(client):
+    client.add("c", 1)
+    assert len({client.once("set-counter").update("c", 5).revision for _ in range(2)}) == 1
+    assert client.add("c", 1).value == 6
+    client.create("doc", 1)
+    assert client.update("doc", 5).record.kind == "json"
+    client.create("text", "a")
+    for key, value in (("c", 1.5), ("c", True), ("text", 5)):
+        with pytest.raises(Refused, match="kind-mismatch"):
+            client.update(key, value)
+
+
+def test_lists_and_counters_are_created_by_naming_their_kind(client):
+    client.create("doc", ["a"])
+    client.create("l", ["a"], kind="list")
+    client.create("c", 5, kind="counter")
+    assert [record.kind for record in client.scan().items] == ["counter", "json", "list"]
+    client.batch([Operation.update("c", value=7, kind="counter")])
+    assert (client.push("l", ["b"]).count, client.add("c", 1).value) == (2, 8)

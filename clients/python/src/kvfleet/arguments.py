@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 
@@ -19,6 +19,22 @@ def keys(given: Iterable[str]) -> list[str]:
     if isinstance(given, (str, bytes)):
         raise TypeError("keys are given as a list: [key]")
     return [text("a key", key) for key in given]
+
+
+def merge_patch(given: Any) -> Any:
+    """Returns a merge patch. Raises TypeError for serialized JSON and for the steps of a JSON patch, which would replace the document."""
+    if isinstance(given, (bytes, bytearray)) or (isinstance(given, str) and given.lstrip().startswith(("{", "["))):
+        raise TypeError("merge takes a dict, not JSON text: pass json.loads(text), or replace the whole document with value=")
+    if isinstance(given, (list, tuple)) and given and all(isinstance(step, Mapping) and "op" in step and "path" in step for step in given):
+        raise TypeError("merge takes a dict, not a JSON patch: pass that as steps=, or replace the whole document with value=")
+    return given
+
+
+def steps(given: Any) -> Any:
+    """Returns the steps of a JSON patch. Raises TypeError for serialized JSON and for a single dict."""
+    if isinstance(given, (str, bytes, bytearray, Mapping)):
+        raise TypeError(f'steps takes a list of dicts, not {type(given).__name__}: [{{"op": "remove", "path": "/a"}}]')
+    return given
 
 
 def body(value: Any, content_type: str | None) -> tuple[Any, str | None]:

@@ -225,24 +225,29 @@ class Client:
             raise ValueError("patch takes one of value, merge and steps")
         headers = _written_with(meta, if_revision)
         content: str | bytes | None = value
+        # Headers for a second attempt, if the value also fits another kind of record.
+        other_kind: dict[str, str] | None = None
         if merge is not _KEEP:
-            content, headers["content-type"] = _json(merge), "application/merge-patch+json"
+            content, headers["content-type"] = _json(arguments.merge_patch(merge)), "application/merge-patch+json"
         elif steps is not None:
-            content, headers["content-type"] = _json(steps), "application/json-patch+json"
+            content, headers["content-type"] = _json(arguments.steps(steps)), "application/json-patch+json"
         elif value is not None:
+            if isinstance(value, int) and not isinstance(value, bool) and not content_type:
+                other_kind = headers | {"kv-kind": "counter"}
             content, content_type = arguments.body(value, content_type)
             if content_type:
                 headers["content-type"] = content_type
             elif not content:
                 # An empty body with neither a media type nor a kind would leave the value as it is.
                 headers["kv-kind"] = "bytes"
+                other_kind = headers | {"kv-kind": "string"}
         query = _ttl(ttl) | _dated(timestamp) | _ack(ack)
         try:
             response = self._keyed("PATCH", "keys", key, query=query, headers=headers, content=content)
         except Refused as error:
-            if "kv-kind" not in headers or error.code not in ("kind-mismatch", "idempotency-mismatch"):
+            if other_kind is None or error.code not in ("kind-mismatch", "idempotency-mismatch"):
                 raise
-            response = self._keyed("PATCH", "keys", key, query=query, headers=headers | {"kv-kind": "string"}, content=content)
+            response = self._keyed("PATCH", "keys", key, query=query, headers=other_kind, content=content)
         # The record may have changed again: then its entity tag is of a later revision.
         revision = stated_revision(response)
         return Patched(revision, None if response.status_code == 204 else _read(response, envelopes.record))
@@ -597,7 +602,7 @@ def _ack(ack: str) -> dict[str, str]:
 def _fresh(consistency: str, max_staleness: Duration | None, min_revision: int | None) -> dict[str, str]:
     query = {} if consistency == "linearizable" else {"consistency": consistency}
     if max_staleness is not None:
-        query["max_staleness"] = milliseconds(max_staleness)
+        query["max_staleness"] = milliseconds(max_staleness, "max_staleness")
     if min_revision is not None:
         query["min_revision"] = str(min_revision)
     return query

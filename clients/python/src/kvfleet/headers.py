@@ -15,6 +15,8 @@ _TAG = re.compile(r'(?:W/)?"([1-9][0-9]*)(?:-(?:gzip|zstd|br|deflate))?"')
 #: Entries that travel unchanged as a header of their own. nginx drops names with other characters.
 _PLAIN_NAME = re.compile(r"[a-z0-9-]+")
 _PLAIN_TEXT = re.compile(r"(?! )[^\x00-\x1f\x7f]*(?<! )")
+#: A request may have 100 headers. The rest is left for the client's other headers and those that a proxy adds.
+_MAX_SINGLE_HEADERS = 80
 
 METADATA = "kv-metadata"
 
@@ -46,13 +48,14 @@ def _changed(response: httpx.Response, name: str) -> Unexpected:
 
 
 def metadata(meta: Mapping[str, str]) -> dict[str, str]:
-    """Returns the request headers for metadata: one for each entry, or ``KV-Metadata`` if an entry could be lost that way."""
+    """Returns the request headers for metadata: one for each entry, or ``KV-Metadata`` if there are many or one could be lost."""
     if not all(isinstance(part, str) for entry in meta.items() for part in entry):
         raise TypeError("the names and values of meta are str: convert other values with str()")
     entries = {name.lower(): text for name, text in meta.items()}
     if len(entries) < len(meta):
         raise ValueError("two names of meta differ only in case: write names in lower case")
-    if all(_PLAIN_NAME.fullmatch(name) and _PLAIN_TEXT.fullmatch(text) for name, text in entries.items()):
+    is_plain = all(_PLAIN_NAME.fullmatch(name) and _PLAIN_TEXT.fullmatch(text) for name, text in entries.items())
+    if is_plain and len(entries) <= _MAX_SINGLE_HEADERS:
         return _single(entries)
     return {METADATA: json.dumps(entries, ensure_ascii=False, separators=(",", ":")).replace("\x7f", "\\u007f")}
 

@@ -22,15 +22,17 @@ def unix_milliseconds(timestamp: Timestamp) -> int:
     return round(timestamp.timestamp() * 1000) if isinstance(timestamp, datetime) else timestamp
 
 
-def milliseconds(duration: Duration) -> str:
+def milliseconds(duration: Duration, name: str = "ttl") -> str:
     """A duration as the server reads it."""
     if isinstance(duration, str):
         return duration
+    if duration is True:
+        raise TypeError(f'{name}=True is no duration: give seconds, a timedelta or text such as "1h"')
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
     try:
         rounded = round(seconds * 1000)
     except (TypeError, ValueError, OverflowError):
-        raise ValueError(f'{duration!r} is no duration: give seconds, a timedelta or text such as "1h"') from None
+        raise ValueError(f'{name}={duration!r} is no duration: give seconds, a timedelta or text such as "1h"') from None
     # Only zero may become 0, which means no expiry.
     return f"{rounded or (int(math.copysign(1, seconds)) if seconds else 0)}ms"
 
@@ -87,8 +89,10 @@ _NOTHING = object()
 
 def elements(values: Iterable[str]) -> list[str]:
     """What is added to a list. Raises TypeError for a str, which would be added letter by letter."""
-    if isinstance(values, str):
-        raise TypeError("the elements of a list are given as a list: [value]")
+    if isinstance(values, (str, bytes, bytearray)):
+        raise TypeError("values are given as a list of str: [value]")
+    if isinstance(values, Mapping):
+        raise TypeError("values takes a list of str, not a dict: push it as [json.dumps(value)], or its keys as list(value)")
     return list(values)
 
 

@@ -29,6 +29,11 @@ pub fn record(observed: &mut Observed, validated: &Validated, obstacles: &[Obsta
     let restarting = next.restarting.as_ref().map(|restarting| restarting.pod.clone());
     // A set that was scaled up by hand has made claims too.
     let in_set = observed.set.as_ref().map(|set| set.replicas.min(MOST_PODS));
+    // So has one that shrinks before its group is formed.
+    let is_unformed = |shard: &&mut ShardStatus| shard.index == observed.shard && shard.formation != Formation::Formed;
+    if let Some(shard) = observed.status.shards.iter_mut().find(is_unformed) {
+        shard.most_pods = shard.most_pods.max(in_set);
+    }
     let shard = formed(observed)?;
     shard.rollout = Some(next).filter(|next| *next != Default::default());
     let most_pods = shard.most_pods.max(shard.pods).max(in_set);

@@ -166,6 +166,17 @@ fn pods_that_have_no_vote_yet_are_not_taken_back_early() {
 }
 
 #[test]
+fn claims_of_a_scale_down_before_formation_are_deleted() {
+    let mut world = World::applied("{replicas: 5, image: {tag: blocked}, storage: {size: 1Gi}}");
+    world.run(5);
+    assert_eq!(world.claims.len(), 5);
+    world.edit(|spec| spec.replicas = 3);
+    world.tag(OLD);
+    world.settle();
+    assert_eq!(world.claims.keys().copied().collect::<Vec<_>>(), [0, 1, 2]);
+}
+
+#[test]
 fn only_claims_that_this_operator_scaled_away_are_deleted() {
     use kvfleet_crds::cluster::WhenScaled;
 

@@ -144,6 +144,7 @@ pub fn intention(validated: &Validated, observed: &Observed, bootstrap: &Founder
         rebuild: shard(&observed.status).and_then(|shard| shard.rebuild.clone()),
         // A group that begins again runs what the one before ran.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
+        most_pods: shard(&observed.status).and_then(|shard| shard.most_pods),
         ..ShardStatus::of(observed.shard, Formation::Intended)
     }];
     status

@@ -15,7 +15,7 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::issuer::{Issuer, IssuerKey, KeyError};
+use crate::issuer::{Issuer, IssuerKey, LoadError};
 
 /// Clocks of members may be behind ours.
 pub(crate) const BACKDATED: Duration = Duration::from_secs(3_600);
@@ -31,18 +31,27 @@ pub enum IssueError {
         /// The reason.
         source: rcgen::Error,
     },
-    /// The authority's certificate cannot be read.
-    #[error("tls.crt holds no X.509 certificate in PEM form")]
-    Certificate,
-    /// The authority's key cannot be used.
-    #[error(transparent)]
-    Key(#[from] KeyError),
+    /// The authority's certificate or key cannot be read.
+    #[error("{}", cause(.0))]
+    Authority(rcgen::Error),
     /// The authority's key is another's.
     #[error("tls.key does not belong to the first certificate in tls.crt")]
     Mismatch,
     /// Signing or making a key failed.
     #[error("the certificate cannot be made")]
     Sign(#[source] rcgen::Error),
+}
+
+/// [`IssueError`] gets no more variants, so the cause travels as text.
+fn unreadable(error: LoadError) -> IssueError {
+    IssueError::Authority(rcgen::Error::PemError(error.to_string()))
+}
+
+fn cause(error: &rcgen::Error) -> String {
+    match error {
+        rcgen::Error::PemError(text) => text.clone(),
+        other => other.to_string(),
+    }
 }
 
 /// A certificate and its key, both as PEM.
@@ -94,8 +103,9 @@ impl Authority {
     /// # Errors
     /// When the texts are no certificate and key, or do not belong together.
     pub fn load(pair: Pair) -> Result<Self, IssueError> {
-        let key = IssuerKey::from_pem(&pair.key)?;
-        let issuer = with_certificate(&pair.certificate, |certificate| Issuer::new(certificate, key)).ok_or(IssueError::Certificate)?;
+        let key = IssuerKey::from_pem(&pair.key).map_err(unreadable)?;
+        let issuer = with_certificate(&pair.certificate, |certificate| Issuer::new(certificate, key))
+            .ok_or_else(|| unreadable(LoadError::Certificate))?;
         if !pair.belongs_together() {
             return Err(IssueError::Mismatch);
         }

@@ -16,9 +16,12 @@ use x509_parser::prelude::{FromDer, ParsedExtension, SubjectPublicKeyInfo, X509C
 /// The index of `issuer` in a version 3 TBSCertificate (RFC 5280, 4.1).
 const ISSUER_FIELD: usize = 3;
 
-/// Why a CA's private key cannot be used. No variant quotes the key.
+/// Why a CA's certificate or private key cannot be used. No variant quotes the key.
 #[derive(Debug, thiserror::Error)]
-pub enum KeyError {
+pub(crate) enum LoadError {
+    /// The certificate cannot be parsed.
+    #[error("tls.crt holds no X.509 certificate in PEM form")]
+    Certificate,
     /// The key needs a passphrase.
     #[error("tls.key is encrypted: remove the passphrase with `openssl pkey`")]
     Encrypted,
@@ -37,12 +40,12 @@ pub(crate) struct IssuerKey {
 }
 
 impl IssuerKey {
-    pub(crate) fn from_pem(text: &str) -> Result<Self, KeyError> {
+    pub(crate) fn from_pem(text: &str) -> Result<Self, LoadError> {
         if text.contains("BEGIN ENCRYPTED") || text.contains("4,ENCRYPTED") {
-            return Err(KeyError::Encrypted);
+            return Err(LoadError::Encrypted);
         }
-        let der = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| KeyError::Missing)?;
-        Self::from_der(&der).ok_or(KeyError::Unsupported)
+        let der = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| LoadError::Missing)?;
+        Self::from_der(&der).ok_or(LoadError::Unsupported)
     }
 
     fn from_der(der: &PrivateKeyDer<'_>) -> Option<Self> {

@@ -21,7 +21,6 @@ pub use authority::{Authority, IssueError, Pair};
 pub use certificate::{Certificate, fingerprint};
 pub use cluster_id::{ClusterId, ClusterIdError};
 pub use handshake::HandshakeError;
-pub use issuer::KeyError;
 pub use name::{Identity, IdentityError, Role};
 pub use tls::{MaterialError, TlsMaterial};
 pub use token::{KeySet, KeySetError, Signer, SignerError};

@@ -12,6 +12,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::tolerant;
+
 /// In a call, the epoch of the operator that makes it; in the answer, the highest that the member has seen. A write below that is refused.
 pub const EPOCH_HEADER: &str = "kv-epoch";
 
@@ -123,6 +125,7 @@ pub struct MemberStanding {
     /// Whether it votes.
     pub voter: bool,
     /// Its role.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub role: Role,
     /// Entries of the leader's log that it is not known to have stored. Only the leader tells.
     pub lag: Option<u64>,
@@ -170,6 +173,7 @@ pub enum ChangeStage {
 #[serde(rename_all = "camelCase")]
 pub struct MembershipChange {
     /// What it is about.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub kind: ChangeKind,
     /// The member that comes, or goes.
     #[serde(with = "id_string")]
@@ -180,6 +184,7 @@ pub struct MembershipChange {
     /// When it began, Unix milliseconds.
     pub since_ms: u64,
     /// How far it is.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub stage: ChangeStage,
     /// While catching up: entries that the new member lacks.
     pub entries_behind: Option<u64>,
@@ -206,11 +211,13 @@ pub struct MemberReport {
     /// The format version of its data directory.
     pub format: u32,
     /// Where it stands.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: MemberState,
     /// Why it is quarantined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Its role, none while blank.
+    #[serde(default, deserialize_with = "tolerant::deserialize")]
     pub role: Option<Role>,
     /// Whether `/readyz` answers 200.
     pub ready: bool,
@@ -244,7 +251,8 @@ pub struct MemberReport {
     /// On a leader that would raise the level: who or what holds it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_held_by: Vec<String>,
-    /// The feature levels that its program knows.
+    /// The feature levels that its program knows; 0 to 0 if it [predates them](MemberReport::predates_feature_levels).
+    #[serde(default)]
     pub supported_levels: LevelRange,
     /// Bytes of its data directory.
     pub storage_used: u64,
@@ -253,6 +261,13 @@ pub struct MemberReport {
     pub disk: Option<DiskRoom>,
     /// How many tenants it serves (released ones not counted).
     pub tenants: u64,
+}
+
+impl MemberReport {
+    /// Whether the member runs release 0.1.0, which reports no feature levels and cannot be in one group with a later release.
+    pub fn predates_feature_levels(&self) -> bool {
+        self.supported_levels.highest == 0
+    }
 }
 
 /// The file system of a member's data directory.
@@ -279,7 +294,7 @@ pub struct Fenced {
 }
 
 /// The feature levels that a program knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {
     /// The lowest level of a group that it can be part of.
     pub lowest: u32,
@@ -466,5 +481,6 @@ pub struct SettingsStatus {
     /// The revision that these settings took.
     pub revision: u64,
     /// The settings in force.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub settings: Settings,
 }

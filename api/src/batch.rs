@@ -6,6 +6,7 @@ use crate::error::Code;
 
 /// What became of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "ReceivedDone")]
 pub struct Done {
     /// The record's key.
     pub key: String,
@@ -13,7 +14,7 @@ pub struct Done {
     pub status: u16,
     /// The revision that it took; none when it changed nothing.
     pub revision: Option<u64>,
-    /// Why it was refused.
+    /// Why it was refused. A code that has no variant is read as [`Code::Internal`], and its text is appended to `detail`.
     pub code: Option<Code>,
     /// The same for a person.
     pub detail: Option<String>,
@@ -48,6 +49,42 @@ impl Serialize for Done {
             members.serialize_entry("values", values)?;
         }
         members.end()
+    }
+}
+
+/// A [`Done`] whose code may be unknown.
+#[derive(Deserialize)]
+struct ReceivedDone {
+    key: String,
+    status: u16,
+    revision: Option<u64>,
+    code: Option<String>,
+    detail: Option<String>,
+    value: Option<String>,
+    count: Option<u64>,
+    values: Option<Vec<String>>,
+}
+
+impl From<ReceivedDone> for Done {
+    fn from(received: ReceivedDone) -> Self {
+        let (code, detail) = match received.code.as_deref().map(|text| (text, Code::parse(text))) {
+            None => (None, received.detail),
+            Some((_, Some(code))) => (Some(code), received.detail),
+            Some((text, None)) => {
+                let detail = format!("{} ({text})", received.detail.unwrap_or_default());
+                (Some(Code::Internal), Some(detail))
+            }
+        };
+        Done {
+            key: received.key,
+            status: received.status,
+            revision: received.revision,
+            code,
+            detail,
+            value: received.value,
+            count: received.count,
+            values: received.values,
+        }
     }
 }
 

@@ -1,12 +1,14 @@
 //! Error codes and the problem document (RFC 9457) that every 4xx and 5xx carries.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
-use crate::path;
+use crate::{path, tolerant};
 
 macro_rules! codes {
     ($($(#[$doc:meta])* $variant:ident = $text:literal, $status:literal, $title:literal, $retryable:literal;)*) => {
         /// A stable error code: the last path segment of a problem's `type`.
+        ///
+        /// This enum gets no more variants. A newer code is read as [`Code::Internal`], and [`Problem::code_text`] returns its text.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum Code { $($(#[$doc])* #[serde(rename = $text)] $variant,)* }
 
@@ -16,6 +18,9 @@ macro_rules! codes {
 
             /// The text of the code.
             pub const fn as_str(self) -> &'static str { match self { $(Code::$variant => $text,)* } }
+
+            /// Returns the variant with this text.
+            pub fn parse(text: &str) -> Option<Code> { match text { $($text => Some(Code::$variant),)* _ => None } }
 
             /// The HTTP status that the code goes with.
             pub const fn status(self) -> u16 { match self { $(Code::$variant => $status,)* } }
@@ -131,16 +136,16 @@ pub enum Outcome {
 }
 
 /// `application/problem+json`, the body of every 4xx and 5xx on every port.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(from = "ReceivedProblem")]
 pub struct Problem {
     /// `/api/v1/docs/errors/<code>`, a page that the data port serves.
-    #[serde(rename = "type")]
     pub kind: String,
     /// The code's title.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// The stable code.
+    /// The stable code; [`Code::Internal`] if a received code has no variant. `status` and `retryable` are always the server's.
     pub code: Code,
     /// What happened here and what to do, for a person.
     pub detail: String,
@@ -149,22 +154,16 @@ pub struct Problem {
     /// Finds the request in the member's log.
     pub trace_id: String,
     /// With 412: the record's revision, 0 when it is absent. With 504 of a write with `ack=all`: the write's revision, if it stands.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub current_revision: Option<u64>,
     /// With `stale-timestamp`: the timestamp of what is there, Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub current_timestamp: Option<u64>,
     /// With 410: the oldest revision after which all changes are kept.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub oldest_revision: Option<u64>,
     /// The limit that was met, in its own unit (bytes, characters, keys, milliseconds).
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub limit: Option<u64>,
     /// The member of the request that is at fault: a JSON pointer into the body, or the name of a parameter or header.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub pointer: Option<String>,
     /// With 503 and 504 of a write: whether it took effect.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub outcome: Option<Outcome>,
 }
 
@@ -185,6 +184,94 @@ impl Problem {
             limit: None,
             pointer: None,
             outcome: None,
+        }
+    }
+
+    /// Sends the problem under a code that has no variant in [`Code`]. Status and `retryable` stay as they are.
+    #[must_use]
+    pub fn with_code(mut self, text: &str, title: &str) -> Self {
+        self.kind = path::of(path::ERROR, text);
+        title.clone_into(&mut self.title);
+        self
+    }
+
+    /// Returns the code as it is sent, also if it has no variant in [`Code`].
+    pub fn code_text(&self) -> &str {
+        let in_type = self.kind.strip_prefix(path::ERROR.trim_end_matches("{code}"));
+        in_type.filter(|text| Code::parse(text).is_none()).unwrap_or(self.code.as_str())
+    }
+}
+
+impl Serialize for Problem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut members = serializer.serialize_map(None)?;
+        members.serialize_entry("type", &self.kind)?;
+        members.serialize_entry("title", &self.title)?;
+        members.serialize_entry("status", &self.status)?;
+        members.serialize_entry("code", self.code_text())?;
+        members.serialize_entry("detail", &self.detail)?;
+        members.serialize_entry("retryable", &self.retryable)?;
+        members.serialize_entry("trace_id", &self.trace_id)?;
+        for (name, number) in [
+            ("current_revision", self.current_revision),
+            ("current_timestamp", self.current_timestamp),
+            ("oldest_revision", self.oldest_revision),
+            ("limit", self.limit),
+        ] {
+            if let Some(number) = number {
+                members.serialize_entry(name, &number)?;
+            }
+        }
+        if let Some(pointer) = &self.pointer {
+            members.serialize_entry("pointer", pointer)?;
+        }
+        if let Some(outcome) = &self.outcome {
+            members.serialize_entry("outcome", outcome)?;
+        }
+        members.end()
+    }
+}
+
+/// A [`Problem`] whose code may be unknown.
+#[derive(Deserialize)]
+struct ReceivedProblem {
+    #[serde(rename = "type")]
+    kind: String,
+    title: String,
+    status: u16,
+    code: String,
+    detail: String,
+    retryable: bool,
+    trace_id: String,
+    current_revision: Option<u64>,
+    current_timestamp: Option<u64>,
+    oldest_revision: Option<u64>,
+    limit: Option<u64>,
+    pointer: Option<String>,
+    #[serde(default, deserialize_with = "tolerant::deserialize")]
+    outcome: Option<Outcome>,
+}
+
+impl From<ReceivedProblem> for Problem {
+    fn from(received: ReceivedProblem) -> Self {
+        let (code, kind) = match Code::parse(&received.code) {
+            Some(code) => (code, received.kind),
+            None => (Code::Internal, path::of(path::ERROR, &received.code)),
+        };
+        Problem {
+            kind,
+            title: received.title,
+            status: received.status,
+            code,
+            detail: received.detail,
+            retryable: received.retryable,
+            trace_id: received.trace_id,
+            current_revision: received.current_revision,
+            current_timestamp: received.current_timestamp,
+            oldest_revision: received.oldest_revision,
+            limit: received.limit,
+            pointer: received.pointer,
+            outcome: received.outcome,
         }
     }
 }

@@ -13,7 +13,9 @@ pub mod range;
 pub mod record;
 pub mod tenant;
 pub mod token;
+mod tolerant;
 pub mod usage;
+pub mod v0_1;
 
 pub use error::{Code, Problem};
 

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::tolerant;
+
 /// Ceilings and defaults of `api.md`, Limits.
 pub mod bounds {
     /// Default longest key, Unicode scalar values.
@@ -33,8 +35,8 @@ pub mod bounds {
     pub const BATCH_BYTES: u64 = 4 << 20;
     /// Ceiling of the bytes of all values of one batch.
     pub const BATCH_BYTES_MAX: u64 = 16 << 20;
-    /// Default requests per second.
-    pub const REQUESTS_PER_SECOND: u64 = 1_000;
+    /// Default requests per second: the ceiling.
+    pub const REQUESTS_PER_SECOND: u64 = REQUESTS_MAX;
     /// Ceiling of the requests per second, and of the burst.
     pub const REQUESTS_MAX: u64 = 1_000_000;
     /// How many seconds' requests may come at once, unless configured.
@@ -93,21 +95,24 @@ pub struct RateLimit {
 }
 
 impl RateLimit {
-    /// None that a member would notice: for tenants that measure, or test.
+    /// The highest allowed limit, which is the default.
     pub const HIGHEST: RateLimit = RateLimit {
         requests_per_second: bounds::REQUESTS_MAX,
         burst: bounds::REQUESTS_MAX,
+        bytes_per_second: None,
+    };
+
+    /// The default of release 0.2.0. Its programs assume it for JSON without a rate limit, and all releases for a stored tenant without one.
+    pub const DEFAULT_0_2: RateLimit = RateLimit {
+        requests_per_second: 1_000,
+        burst: 2_000,
         bytes_per_second: None,
     };
 }
 
 impl Default for RateLimit {
     fn default() -> Self {
-        RateLimit {
-            requests_per_second: bounds::REQUESTS_PER_SECOND,
-            burst: bounds::burst(bounds::REQUESTS_PER_SECOND),
-            bytes_per_second: None,
-        }
+        RateLimit::HIGHEST
     }
 }
 
@@ -249,10 +254,12 @@ pub struct TenantStatus {
     /// The tenant's id, never used again after it.
     pub id: u32,
     /// Served or released.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: TenantState,
     /// The revision that this configuration took: a member whose `appliedRevision` is at least this enforces it.
     pub revision: u64,
     /// The configuration in force.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub config: TenantConfig,
     /// Unix seconds of the stamp with which the current credential generation came: the token's `iat`.
     pub credential_issued_at: u64,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::tenant::TenantLimits;
+use crate::{tenant::TenantLimits, tolerant};
 
 /// Counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,5 +43,6 @@ pub struct Usage {
     #[serde(default)]
     pub tombstones: Kept,
     /// What the tenant's configuration allows.
+    #[serde(deserialize_with = "tolerant::deserialize")]
     pub limits: TenantLimits,
 }

@@ -2,9 +2,12 @@
 //!
 //! In: the operator's certificate and the address of a member. Out: the answers of [`kvfleet_api::admin`]. A member is believed because of
 //! the identity in its certificate, never because of its address: pods move, and another cluster's pod may have taken the address over.
-//! A call is never repeated behind the caller's back.
+//! A call that may have had an effect is never repeated behind the caller's back.
 
 mod connections;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -19,7 +22,8 @@ use kvfleet_api::{
         SettingsStatus,
     },
     path,
-    tenant::{DeleteMode, TenantConfig, TenantStatus},
+    tenant::{DeleteMode, RateLimit, TenantConfig, TenantStatus},
+    v0_1,
 };
 use kvfleet_identity::TlsMaterial;
 use serde::{
@@ -67,7 +71,7 @@ pub trait Fence: std::fmt::Debug + Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The member refused.
-    #[error("{} ({})", .0.detail, .0.code.as_str())]
+    #[error("{} ({})", .0.detail, .0.code_text())]
     Refused(Box<Problem>),
     /// The member could not be reached, or the connection broke: whether a write took effect is not known.
     #[error("the member at {address} cannot be reached")]
@@ -271,13 +275,31 @@ impl AdminClient {
         }
     }
 
-    /// Creates a tenant or replaces its configuration.
+    /// Creates a tenant or replaces its configuration, on a member of any release.
+    ///
+    /// A group of 0.2.0 below feature level 3 enforces no rate limit and cannot store the default one. It gets [`RateLimit::DEFAULT_0_2`], as
+    /// the returned status shows; put the tenant again after the level has risen.
     ///
     /// # Errors
     /// [`Code::TenantNameTaken`]; [`Code::Conflict`] when a generation is below the stored one.
     pub async fn put_tenant(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
         let tenant = path::of(path::admin::TENANT, name);
-        self.call(address, Method::PUT, &tenant, Some(config)).await
+        let problem = match self.call(address, Method::PUT, &tenant, Some(config)).await {
+            Err(Error::Refused(problem)) => problem,
+            result => return result,
+        };
+        match problem.code {
+            // Only 0.1.0 lacks the first of the newer limits. Its body cannot be tried first: 0.2.0 would accept it, with a lower rate limit.
+            Code::InvalidBody if problem.detail.contains("unknown field `maxListLength`") => {
+                self.call(address, Method::PUT, &tenant, Some(&v0_1::tenant_request(config))).await
+            }
+            Code::NotYetSupported if config.limits.rate_limit == RateLimit::HIGHEST => {
+                let mut config = config.clone();
+                config.limits.rate_limit = RateLimit::DEFAULT_0_2;
+                self.call(address, Method::PUT, &tenant, Some(&config)).await
+            }
+            _ => Err(Error::Refused(problem)),
+        }
     }
 
     /// Releases a tenant or destroys its data; a tenant that is not there is no error.
@@ -301,12 +323,13 @@ impl AdminClient {
         self.call(address, Method::GET, path::admin::SETTINGS, NOTHING).await
     }
 
-    /// Replaces the settings of the shard.
+    /// Replaces the settings of the shard, on a member of any release.
     ///
     /// # Errors
     /// [`Code::Conflict`] when the generation is below the stored one.
     pub async fn put_settings(&self, address: SocketAddr, settings: &Settings) -> Result<SettingsStatus, Error> {
-        self.call(address, Method::PUT, path::admin::SETTINGS, Some(settings)).await
+        let body = v0_1::settings_request(settings);
+        self.call(address, Method::PUT, path::admin::SETTINGS, Some(&body)).await
     }
 
     /// An answer without a body is read as JSON's `null`.

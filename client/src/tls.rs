@@ -13,6 +13,12 @@ pub enum TlsError {
     Material(#[from] MaterialError),
 }
 
+impl From<rustls::Error> for TlsError {
+    fn from(error: rustls::Error) -> Self {
+        TlsError::Material(error.into())
+    }
+}
+
 /// TLS without any certificate to believe in: every `https` URL is refused. For an HTTP client of one's own that speaks plain HTTP: it wants
 /// a cryptography provider all the same.
 ///

@@ -39,9 +39,6 @@ VARIES = {
     "expires_at",
     "ttl_seconds",
     "trace_id",
-    # A member that is tried out has no rate limit that anyone could meet.
-    "requestsPerSecond",
-    "burst",
 }
 
 #: curl as the reader has it, but that it writes down what it did. Streams do not end by themselves.

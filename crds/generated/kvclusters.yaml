@@ -1981,7 +1981,7 @@ spec:
                         description: How much a tenant may send.
                         properties:
                           burst:
-                            description: 'How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond.'
+                            description: 'How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond, up to 1000000.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
@@ -1995,7 +1995,7 @@ spec:
                               rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
-                              Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
+                              Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000000.
 
                               A batch counts as one. Reads with `consistency=any` or `bounded` count on each member by themselves.
                             format: int64
@@ -2105,7 +2105,7 @@ spec:
                         description: How much a tenant may send.
                         properties:
                           burst:
-                            description: 'How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond.'
+                            description: 'How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond, up to 1000000.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
@@ -2119,7 +2119,7 @@ spec:
                               rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
-                              Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
+                              Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000000.
 
                               A batch counts as one. Reads with `consistency=any` or `bounded` count on each member by themselves.
                             format: int64

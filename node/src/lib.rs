@@ -6,6 +6,7 @@ mod accept;
 pub mod admin;
 pub mod app;
 pub mod auth;
+mod caller;
 pub mod config;
 pub mod connections;
 pub mod data_dir;

@@ -51,7 +51,10 @@ fn commands() -> Vec<Command> {
         cluster_generation: 2,
         credential_generation: 3,
         previous_credential_issued_at: None,
-        limits: TenantLimits::default(),
+        limits: TenantLimits {
+            rate_limit: kvfleet_api::tenant::RateLimit::DEFAULT_0_2,
+            ..TenantLimits::default()
+        },
     };
     let settings = Settings {
         generation: 4,

@@ -4,7 +4,7 @@ find: |2-
           let admission = self.let_in(principal, action, deadline).await?;
           self.count(&admission, Way::Leader)?;
 replace: |2-
-          let limit = kvfleet_api::tenant::RateLimit::default();
+          let limit = kvfleet_api::tenant::RateLimit::DEFAULT_0_2;
           let _ = self.group.rates().take(principal.claimed(), &limit, Way::Leader);
           let admission = self.let_in(principal, action, deadline).await?;
           self.count(&admission, Way::Leader)?;

@@ -1,7 +1,7 @@
 //! What a tenant uses, and what its token is good for.
 
 use kvfleet_api::{path, token::Whoami, usage::Usage};
-use reqwest::Method;
+use reqwest::{Method, header::ACCEPT};
 
 use super::{
     client::{Client, Effect},
@@ -14,7 +14,8 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the server's problem.
     pub async fn usage(&self) -> Result<Usage, Error> {
-        let request = self.tenants(Method::GET, "usage");
+        // With reqwest's `*/*`, the server would respond as to the client of 0.1.0, and omit limits.
+        let request = self.tenants(Method::GET, "usage").header(ACCEPT, "application/json");
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 

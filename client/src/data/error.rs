@@ -14,7 +14,7 @@ pub enum Error {
     #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]
     Endpoint(String),
     /// The server refused.
-    #[error("{} ({}){}", .0.detail, .0.code.as_str(), doubt(.0))]
+    #[error("{} ({}){}", .0.detail, .0.code_text(), doubt(.0))]
     Refused(Box<Problem>),
     /// An answer that is no kvfleet answer: a proxy's, perhaps.
     #[error("unexpected answer {status}: {body}")]

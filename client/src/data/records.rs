@@ -43,6 +43,24 @@ pub struct DeleteOptions {
     pub ack: Ack,
 }
 
+impl From<&DeleteOptions> for DeleteOptions {
+    fn from(options: &DeleteOptions) -> Self {
+        *options
+    }
+}
+
+impl From<&mut DeleteOptions> for DeleteOptions {
+    fn from(options: &mut DeleteOptions) -> Self {
+        *options
+    }
+}
+
+impl From<Ack> for DeleteOptions {
+    fn from(ack: Ack) -> Self {
+        DeleteOptions { timestamp: None, ack }
+    }
+}
+
 impl PutOptions {
     /// All but the media type and the metadata.
     fn on(&self, mut request: RequestBuilder) -> RequestBuilder {
@@ -215,14 +233,15 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the server's problem.
     pub async fn delete(&self, key: &str) -> Result<bool, Error> {
-        self.delete_with(key, &DeleteOptions::default()).await
+        self.delete_with(key, DeleteOptions::default()).await
     }
 
-    /// The same as the options say.
+    /// Deletes a record with [`DeleteOptions`], or with only an [`Ack`].
     ///
     /// # Errors
     /// [`Error::Refused`] with the server's problem.
-    pub async fn delete_with(&self, key: &str, options: &DeleteOptions) -> Result<bool, Error> {
+    pub async fn delete_with(&self, key: &str, options: impl Into<DeleteOptions>) -> Result<bool, Error> {
+        let options = options.into();
         let request = dated(self.keyed(Method::DELETE, "keys", key), options.timestamp);
         let request = acknowledged(request, options.ack);
         let response = self.send(Effect::Write, request).await?;

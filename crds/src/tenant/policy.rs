@@ -91,14 +91,14 @@ pub struct TenantLimits {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantRateLimit {
-    /// Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000.
+    /// Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000000.
     ///
     /// A batch counts as one. Reads with `consistency=any` or `bounded` count on each member by themselves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub requests_per_second: Option<u64>,
 
-    /// How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster's, or else twice requestsPerSecond.
+    /// How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster's, or else twice requestsPerSecond, up to 1000000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub burst: Option<u64>,

@@ -1,29 +1,27 @@
 //! `GET` and `PUT /admin/settings`: what travels through the log and is in force without a restart.
 
-use axum::{Json, body::Bytes, extract::State};
-use kvfleet_api::{
-    Code,
-    admin::{Settings, SettingsStatus},
-};
+use axum::{body::Bytes, extract::State, http::HeaderMap, response::Response as Answer};
+use kvfleet_api::{Code, admin::Settings, v0_1};
 
 use super::{failure, member::Member};
 use crate::{
+    caller,
     config::LogLevel,
     json,
     problem::Failure,
     state::{Command, Response},
 };
 
-pub(super) async fn read(State(member): State<Member>) -> Result<Json<SettingsStatus>, Failure> {
+pub(super) async fn read(State(member): State<Member>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(Json(point.view.settings_status()))
+    Ok(caller::json(&headers, &point.view.settings_status(), v0_1::settings_response))
 }
 
-pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<Json<SettingsStatus>, Failure> {
+pub(super) async fn put(State(member): State<Member>, headers: HeaderMap, body: Bytes) -> Result<Answer, Failure> {
     let settings: Settings = json::parse(&json::to_utf8(body)?)?;
     check(&settings)?;
     match member.group.propose(Command::PutSettings(settings), member.deadline()).await? {
-        Response::Settings(status) => Ok(Json(*status)),
+        Response::Settings(status) => Ok(caller::json(&headers, &*status, v0_1::settings_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
         other => Err(failure::internal(format!("settings were answered with {other:?}"))),
     }

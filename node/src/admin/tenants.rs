@@ -1,19 +1,20 @@
 //! `/admin/tenants` and `/admin/tenants/{name}`: configuration through the log, answered with the revision from which it is in force.
 
 use axum::{
-    Json,
     body::Bytes,
     extract::{Path, RawQuery, State},
-    http::StatusCode,
+    http::{HeaderMap, StatusCode},
     response::{IntoResponse, Response as Answer},
 };
 use kvfleet_api::{
     Code,
-    tenant::{DeleteMode, RateLimit, TenantConfig, TenantStatus, bounds},
+    tenant::{DeleteMode, RateLimit, TenantConfig, bounds},
+    v0_1,
 };
 
 use super::{failure, member::Member};
 use crate::{
+    caller,
     config::is_dns_label,
     json,
     problem::Failure,
@@ -21,38 +22,50 @@ use crate::{
 };
 
 /// All tenants, released ones too, in the order of their names.
-pub(super) async fn list(State(member): State<Member>) -> Result<Json<Vec<TenantStatus>>, Failure> {
+pub(super) async fn list(State(member): State<Member>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(Json(point.view.tenants()))
+    Ok(caller::json(&headers, &point.view.tenants(), |all| {
+        all.iter().map(v0_1::tenant_response).collect()
+    }))
 }
 
-pub(super) async fn read(State(member): State<Member>, Path(name): Path<String>) -> Result<Json<TenantStatus>, Failure> {
+pub(super) async fn read(State(member): State<Member>, Path(name): Path<String>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     match point.view.tenant_status(&name) {
-        Some(status) => Ok(Json(status)),
+        Some(status) => Ok(caller::json(&headers, &status, v0_1::tenant_response)),
         None => Err(Failure::new(Code::RouteNotFound, format!("there is no tenant `{name}`"))),
     }
 }
 
-pub(super) async fn put(State(member): State<Member>, Path(name): Path<String>, body: Bytes) -> Result<Json<TenantStatus>, Failure> {
+pub(super) async fn put(
+    State(member): State<Member>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Answer, Failure> {
     let config: TenantConfig = json::parse(&json::to_utf8(body)?)?;
     check(&name, &config)?;
     match member.group.propose(Command::PutTenant { name, config }, member.deadline()).await? {
-        Response::Tenant(status) => Ok(Json(*status)),
+        Response::Tenant(status) => Ok(caller::json(&headers, &*status, v0_1::tenant_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
         other => Err(failure::internal(format!("a tenant was answered with {other:?}"))),
     }
 }
 
 /// `?mode=release|delete&uid=…`. Released: 200 with the status; deleted, or not there: 204.
-pub(super) async fn delete(State(member): State<Member>, Path(name): Path<String>, RawQuery(query): RawQuery) -> Result<Answer, Failure> {
+pub(super) async fn delete(
+    State(member): State<Member>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+) -> Result<Answer, Failure> {
     let (mode, uid) = deletion(query.as_deref().unwrap_or_default())?;
     let command = match mode {
         DeleteMode::Release => Command::ReleaseTenant { name, uid },
         DeleteMode::Delete => Command::DeleteTenant { name, uid },
     };
     match member.group.propose(command, member.deadline()).await? {
-        Response::Tenant(status) => Ok(Json(*status).into_response()),
+        Response::Tenant(status) => Ok(caller::json(&headers, &*status, v0_1::tenant_response)),
         Response::TenantGone { existed } => {
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }

@@ -41,7 +41,7 @@ pub(super) fn read(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf,
         Mode::Alone { .. } => {
             let certificates = certificates::beside_data(data_dir.path(), data_dir.identity().cluster)?;
             let duties = Duties {
-                tenants: vec![Wanted::unhurried(welcome::TENANT)],
+                tenants: vec![Wanted::with_defaults(welcome::TENANT)],
                 credentials: Some((signing::read(&certificates.join("jwt.pem"))?, None)),
             };
             Ok((certificates.clone(), certificates.join("jwks.json"), duties))

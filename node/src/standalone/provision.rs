@@ -14,7 +14,7 @@ use kvfleet_identity::{ClusterId, Signer};
 use super::tenants::Wanted;
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Response, Views, first_limits},
+    state::{Command, Level, Response, Views, first_limits},
 };
 
 /// How long one attempt may take; a group without a leader is asked again.
@@ -99,11 +99,7 @@ pub async fn put(group: &Group, wanted: &Wanted) -> Result<TenantStatus, Provisi
 /// As [`put`].
 pub async fn put_all(group: &Group, views: &Views, wanted: &Wanted) -> Result<(), ProvisionError> {
     let mut applied = views.subscribe();
-    let command = Command::PutTenant {
-        name: wanted.name.clone(),
-        config: wanted.config.clone(),
-    };
-    while views.peek().level() < command.level() {
+    while views.peek().level() < Level::CONTRACT {
         // The state machine is gone, and with it the member.
         if applied.changed().await.is_err() {
             return Ok(());

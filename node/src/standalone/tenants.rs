@@ -55,13 +55,6 @@ pub struct Wanted {
 }
 
 impl Wanted {
-    /// The tenant of a member that is tried out or measured: no rate limit that it could meet.
-    pub fn unhurried(name: &str) -> Wanted {
-        let mut wanted = Wanted::with_defaults(name);
-        wanted.config.limits.rate_limit = RateLimit::HIGHEST;
-        wanted
-    }
-
     /// A tenant of this name with the defaults of the REST contract.
     pub fn with_defaults(name: &str) -> Wanted {
         let config = TenantConfig {
@@ -284,6 +277,7 @@ mod tests {
         assert_eq!(wanted.len(), 1);
         assert_eq!(wanted[0].name, "acme");
         assert_eq!(wanted[0].config.limits, TenantLimits::default());
+        assert_eq!(wanted[0].config.limits.rate_limit, RateLimit::HIGHEST);
     }
 
     #[test]

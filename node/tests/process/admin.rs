@@ -11,20 +11,28 @@ use crate::{
 };
 
 /// A member alone with its admin port, and certificates for both roles.
-struct Admin {
+pub struct Admin {
     member: Member,
-    address: SocketAddr,
-    data: SocketAddr,
-    demo: Tenant,
-    as_operator: Arc<ClientConfig>,
+    pub address: SocketAddr,
+    pub data: SocketAddr,
+    pub demo: Tenant,
+    pub as_operator: Arc<ClientConfig>,
     as_member: Arc<ClientConfig>,
     // Dropped last: the process writes into it until it is gone.
     _logs: tempfile::TempDir,
 }
 
 fn start() -> Admin {
+    start_with(&[])
+}
+
+pub fn start_with(more: &[&str]) -> Admin {
     let logs = tempfile::tempdir().expect("a directory");
-    let mut member = Member::dev(logs.path(), "dev", &["--admin-listen", "127.0.0.1:0", "--log-level", "info"]);
+    let mut member = Member::dev(
+        logs.path(),
+        "dev",
+        &[&["--admin-listen", "127.0.0.1:0", "--log-level", "info"], more].concat(),
+    );
     let (data, demo) = member.demo();
     let identity = std::fs::read(logs.path().join("data/identity.json")).expect("written");
     let identity: Value = serde_json::from_slice(&identity).expect("JSON");
@@ -45,12 +53,12 @@ impl Admin {
         administer(self.address, tls, method, path, body.as_ref())
     }
 
-    fn operator(&self, method: &str, path: &str, body: Option<Value>) -> Answer {
+    pub fn operator(&self, method: &str, path: &str, body: Option<Value>) -> Answer {
         self.call(&self.as_operator, method, path, body).expect("an answer")
     }
 }
 
-fn tenant(generation: u64, quota: u64) -> Value {
+pub fn tenant(generation: u64, quota: u64) -> Value {
     json!({
         "uid": "uid-1", "owner": "apps/acme", "generation": generation, "clusterGeneration": 1, "credentialGeneration": 1,
         "limits": {"quotaStorage": quota, "quotaKeys": 10, "maxKeyLength": 32, "maxValueSize": 1024, "maxMetadataSize": 64,

@@ -99,10 +99,28 @@ pub fn tls(certificates: &Path, party: &str, cluster: &str) -> Arc<ClientConfig>
 
 /// One request to an admin port.
 pub fn administer(address: SocketAddr, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<&Value>) -> io::Result<Answer> {
+    administer_with(address, tls, method, path, &[], body)
+}
+
+/// One request to an admin port, with headers.
+pub fn administer_with(
+    address: SocketAddr,
+    tls: &Arc<ClientConfig>,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Option<&Value>,
+) -> io::Result<Answer> {
     let name = "localhost".try_into().expect("a name");
     let session = ClientConnection::new(Arc::clone(tls), name).map_err(io::Error::other)?;
     let stream = StreamOwned::new(session, TcpStream::connect(address)?);
-    exchange(stream, method, path, &[], body.map(Value::to_string).unwrap_or_default().as_bytes())
+    exchange(
+        stream,
+        method,
+        path,
+        headers,
+        body.map(Value::to_string).unwrap_or_default().as_bytes(),
+    )
 }
 
 /// One request on a connection of its own.

@@ -22,6 +22,7 @@ mod neighbours;
 mod quarantine;
 mod rates;
 mod reads;
+mod releases;
 mod replacement;
 mod strangers;
 mod threads;

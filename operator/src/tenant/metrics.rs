@@ -156,7 +156,7 @@ mod tests {
             "used_keys 3",
             "quota_bytes 1073741824",
             "quota_keys 1000000",
-            "limit_requests_per_second 1000",
+            "limit_requests_per_second 1000000",
         ];
         assert_eq!(lines, expected);
     }

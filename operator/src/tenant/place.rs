@@ -113,6 +113,7 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
         validated.uid.clone_from(&own.config.uid);
     }
     let tokens = rotation::wanted(tenant, stored, Timestamp::now());
+    let rate_limit = validated.limits.rate_limit;
     match settle(fetched.basis, &Wanted { validated, tokens }, members, stored).await {
         Err(error) => Some(Outcome::stopped(error, tenant, names)),
         Ok(Placement::Refused(rejection)) => found(Acceptance::Rejected(rejection), None),
@@ -123,7 +124,10 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
             over_quota,
         }) => {
             let is_rotation_postponed = Tokens::of(&status) != tokens;
+            // A group of 0.2.0 stores the default rate limit only from the feature level on that enforces it.
+            let again = (status.config.limits.rate_limit != rate_limit).then_some(super::RARELY);
             let mut outcome = Outcome::new(Acceptance::Accepted, Some(status), tenant, names);
+            outcome.report.again = again;
             outcome.is_rotation_postponed = is_rotation_postponed;
             outcome.report.shard = members.shard();
             outcome.over_quota = over_quota;

@@ -246,7 +246,7 @@ mod tests {
             burst,
             bytes_per_second,
         };
-        assert_eq!(rate("", ""), limit(1_000, 2_000, None));
+        assert_eq!(rate("", ""), limit(1_000_000, 1_000_000, None));
         assert_eq!(rate("rateLimit: {requestsPerSecond: 5}", ""), limit(5, 10, None));
         assert_eq!(
             rate(

@@ -30,7 +30,7 @@ message!(TenantLimits {
     9 = max_list_length or bounds::LIST_LENGTH_DEFAULT,
     10 = max_batch_size or bounds::BATCH_BYTES,
     11 = max_batch_operations or bounds::BATCH_OPERATIONS as u64,
-    12 = rate_limit or RateLimit::default(),
+    12 = rate_limit or RateLimit::DEFAULT_0_2,
     13 = eviction or Eviction::Reject,
     14 = max_feeds or bounds::FEEDS_DEFAULT,
 });

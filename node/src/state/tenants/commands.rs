@@ -1,6 +1,6 @@
 //! Creates, replaces, releases and deletes tenants. Their configuration reaches every member through here and by no other way.
 
-use kvfleet_api::tenant::{TenantConfig, TenantLimits, TenantState};
+use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
 
 use crate::state::draft::Draft;
 use crate::state::level::Level;
@@ -10,20 +10,20 @@ use crate::state::tenants::{Tenant, TenantId};
 
 /// Which level these limits need. A program that does not know a field would leave it out of the tenant's row; a default is never in there.
 pub(crate) fn level(limits: &TenantLimits) -> Level {
-    if *limits == first_limits(limits) {
-        Level::FIRST
-    } else {
-        Level::CONTRACT
+    let mut first = first_limits(limits);
+    // The default rate limit is in the row, but every release that has feature levels writes that field.
+    if limits.rate_limit == RateLimit::HIGHEST {
+        first.rate_limit = RateLimit::HIGHEST;
     }
+    if *limits == first { Level::FIRST } else { Level::CONTRACT }
 }
 
-/// The same limits as far as every program knows them; the others are left at their defaults.
+/// The same limits as far as every leader accepts them at the first level; the others get the values that a row omits.
 pub(crate) fn first_limits(limits: &TenantLimits) -> TenantLimits {
     let TenantLimits {
         max_list_length,
         max_batch_size,
         max_batch_operations,
-        rate_limit,
         eviction,
         max_feeds,
         ..
@@ -32,7 +32,7 @@ pub(crate) fn first_limits(limits: &TenantLimits) -> TenantLimits {
         max_list_length,
         max_batch_size,
         max_batch_operations,
-        rate_limit,
+        rate_limit: RateLimit::DEFAULT_0_2,
         eviction,
         max_feeds,
         ..limits.clone()

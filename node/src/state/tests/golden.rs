@@ -32,6 +32,7 @@ fn full_config() -> TenantConfig {
             ttl_default_ms: Some(60_000),
             ttl_max_ms: None,
             access: Access::ReadOnly,
+            rate_limit: kvfleet_api::tenant::RateLimit::DEFAULT_0_2,
             ..TenantLimits::default()
         },
     }

@@ -259,6 +259,30 @@ fn a_join_token_is_spent_on_the_first_that_asks() {
 }
 
 #[test]
+fn the_default_rate_limits_of_all_releases_need_no_level_and_are_kept() {
+    use kvfleet_api::tenant::RateLimit;
+
+    use crate::state::Level;
+
+    let named = RateLimit {
+        burst: 7,
+        ..RateLimit::HIGHEST
+    };
+    for (rate_limit, level) in [
+        (RateLimit::HIGHEST, Level::FIRST),
+        (RateLimit::DEFAULT_0_2, Level::FIRST),
+        (named, Level::CONTRACT),
+    ] {
+        let command = put_tenant("acme", limits(|limits| limits.rate_limit = rate_limit));
+        assert_eq!(command.level(), level, "{rate_limit:?}");
+        let mut shard = Shard::new();
+        shard.run(command);
+        let stored = shard.reopen().view().tenant_status("acme");
+        assert_eq!(stored.map(|stored| stored.config.limits.rate_limit), Some(rate_limit));
+    }
+}
+
+#[test]
 fn an_overlap_of_credentials_needs_its_level_and_is_kept() {
     let mut overlap = config("u", TenantLimits::default());
     assert_eq!(put_config("acme", overlap.clone()).level(), crate::state::Level::FIRST);

@@ -1,0 +1,79 @@
+//! Deserializes response fields that a newer member may have extended.
+//!
+//! The same types are strict in a request. Here, unknown struct fields are skipped and unknown enum values get a fallback.
+
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, Error, IntoDeserializer, Visitor, value::MapDeserializer},
+    forward_to_deserialize_any,
+};
+use serde_json::Value;
+
+/// The variant that stands for an unknown value of each enum: the one on which a caller does the least harm.
+const FALLBACKS: [(&str, &str); 8] = [
+    // A restriction or a guarantee is not assumed to be in force, so the operator sends it again.
+    ("Access", "ReadWrite"),
+    ("Eviction", "LeastRecentlyUsed"),
+    ("TenantState", "Released"),
+    // The operator waits for such a member or change, and does not replace or cancel it.
+    ("MemberState", "Draining"),
+    ("ChangeKind", "Promote"),
+    ("ChangeStage", "Committing"),
+    ("Role", "Follower"),
+    ("Outcome", "unknown"),
+];
+
+/// For `#[serde(deserialize_with)]`. It applies at every depth, except inside arrays.
+pub(crate) fn deserialize<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<T, D::Error> {
+    T::deserialize(Tolerant(Value::deserialize(deserializer)?)).map_err(D::Error::custom)
+}
+
+struct Tolerant(Value);
+
+impl<'de> Deserializer<'de> for Tolerant {
+    type Error = serde_json::Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        self.0.deserialize_any(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        match self.0 {
+            Value::Null => visitor.visit_none(),
+            _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, fields: &[&str], visitor: V) -> Result<V::Value, Self::Error> {
+        let Value::Object(object) = self.0 else {
+            return self.0.deserialize_any(visitor);
+        };
+        let known = object.into_iter().filter(|(name, _)| fields.contains(&name.as_str()));
+        visitor.visit_map(MapDeserializer::new(known.map(|(name, value)| (name, Tolerant(value)))))
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Self::Error> {
+        let is_unknown = self.0.as_str().is_some_and(|value| !variants.contains(&value));
+        let fallback = FALLBACKS.iter().find(|(of, _)| is_unknown && *of == name);
+        let value = fallback.map_or(self.0, |(_, variant)| Value::from(*variant));
+        value.deserialize_enum(name, variants, visitor)
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
+        tuple_struct map identifier ignored_any
+    }
+}
+
+impl IntoDeserializer<'_, serde_json::Error> for Tolerant {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
+    }
+}

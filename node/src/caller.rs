@@ -1,0 +1,22 @@
+//! Recognizes the Rust client of release 0.1.0, which refuses responses with newer fields (docs/adr/0047).
+
+use axum::{
+    Json,
+    http::{HeaderMap, header},
+    response::{IntoResponse, Response},
+};
+use serde::Serialize;
+use serde_json::Value;
+
+/// Whether a request has the headers of that client: `Accept: */*` and no `User-Agent`.
+pub(crate) fn is_v0_1(headers: &HeaderMap) -> bool {
+    !headers.contains_key(header::USER_AGENT) && headers.get(header::ACCEPT).is_some_and(|accept| accept == "*/*")
+}
+
+/// Responds with `body`, or to that client with the form that `v0_1` makes of it.
+pub(crate) fn json<T: Serialize + ?Sized>(headers: &HeaderMap, body: &T, v0_1: impl FnOnce(&T) -> Value) -> Response {
+    match is_v0_1(headers) {
+        true => Json(v0_1(body)).into_response(),
+        false => Json(body).into_response(),
+    }
+}

@@ -8,12 +8,14 @@
 use std::{
     collections::BTreeMap,
     fs,
+    net::TcpStream,
     path::Path,
     process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use kvfleet_api::Code;
 use kvfleet_client::data::{
     Ack, AddOptions, Change, ChangedList, ChangesOptions, Check, Client, Consistency, DeleteOptions, End, Error, ExportOptions, GetOptions,
     Imported, ListOptions, OnConflict, Operation, Patch, Patched, PutOptions, Record, ScanOptions, Transaction, Value, Written,
@@ -37,11 +39,58 @@ fn the_rust_client_passes_every_scenario_behind_nginx() {
     play_all(Route::Nginx);
 }
 
+#[test]
+fn the_rust_client_passes_every_scenario_with_unknown_fields_in_all_responses() {
+    play_all(Route::LaterServer);
+}
+
+#[test]
+fn an_unknown_code_keeps_its_status_text_and_retry_after() {
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
+    let directory = std::env::temp_dir().join(format!("kvfleet-new-codes-{}", std::process::id()));
+    fs::create_dir_all(&directory).unwrap();
+    verdict::run(async {
+        let port = ports::free(7, 2_100)?;
+        let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
+        let _proxy = start_later_server(&scenarios, &directory, port, &["--new-codes"]).await?;
+        member.port = port + 6;
+
+        let batch = [Operation::put("a", "1"), Operation::create("a", "2")];
+        let done = member
+            .client("acme")
+            .await?
+            .repeating(PATIENCE)
+            .batch_of_each(&batch)
+            .await?
+            .results
+            .remove(1);
+        assert_eq!((done.status, done.code), (409, Some(Code::Internal)));
+        assert!(done.detail.unwrap().ends_with("(new-key-exists)"));
+
+        let slow = member.client("slow").await?;
+        let error = wait::until(PATIENCE, async || match slow.usage().await {
+            Err(Error::Refused(problem)) if problem.status == 429 => Ok(Error::Refused(problem)),
+            other => bail!("{other:?}"),
+        });
+        let error = error.await?;
+        assert!(error.is_retryable() && error.to_string().ends_with("(new-rate-limited)"), "{error}");
+        // Each write after the first is refused, and may be repeated only because the problem says so.
+        let slow = slow.repeating(PATIENCE);
+        for _ in 0..2 {
+            slow.put("a", "1", &PutOptions::default()).await?;
+        }
+        Ok(())
+    });
+    fs::remove_dir_all(&directory).unwrap();
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Route {
     Direct,
     /// Through the server of `nginx.conf` that normalizes paths.
     Nginx,
+    /// Through `clients/tests/later_server.py`.
+    LaterServer,
 }
 
 fn play_all(route: Route) {
@@ -49,14 +98,18 @@ fn play_all(route: Route) {
     let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     verdict::run(async {
-        // The member's five ports, then the two of nginx. Both tests run at once, so they search from different offsets.
+        // The member's five ports, then the two of nginx. The tests run at once, so they search from different offsets.
         let port = ports::free(7, route as u16 * 700)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
-        let _nginx = match route {
+        let _proxy = match route {
             Route::Direct => None,
             Route::Nginx => {
                 member.port = port + 6;
                 Some(start_nginx(&scenarios, &directory, port)?)
+            }
+            Route::LaterServer => {
+                member.port = port + 6;
+                Some(start_later_server(&scenarios, &directory, port, &[]).await?)
             }
         };
         let mut files: Vec<_> = fs::read_dir(&scenarios)?
@@ -93,6 +146,19 @@ fn start_nginx(scenarios: &Path, directory: &Path, member_port: u16) -> Result<P
     Process::start(command.arg("-p").arg(directory).arg("-c").arg(file), &directory.join("nginx.log"))
 }
 
+/// Starts the proxy on the member's port plus 6, and waits until both listen.
+async fn start_later_server(scenarios: &Path, directory: &Path, member_port: u16, flags: &[&str]) -> Result<Process> {
+    let ports = [member_port + 6, member_port];
+    let mut command = Command::new("python3");
+    command.arg(scenarios.join("../tests/later_server.py"));
+    command.args(ports.map(|port| port.to_string())).args(flags);
+    let process = Process::start(&mut command, &directory.join("proxy.log"))?;
+    for port in ports {
+        wait::until(PATIENCE, async || Ok(TcpStream::connect(("127.0.0.1", port))?)).await?;
+    }
+    Ok(process)
+}
+
 /// A member alone, with tenants.
 struct Member {
     group: Group,
@@ -119,11 +185,15 @@ impl Member {
         })
     }
 
-    async fn play(&self, scenario: &Json) -> Result<()> {
-        let tenant = scenario["tenant"].as_str().unwrap_or("acme");
+    async fn client(&self, tenant: &str) -> Result<Client> {
         let token = wait::until(PATIENCE, async || self.group.token(tenant)).await?;
         let endpoint = format!("http://127.0.0.1:{}/api/v1/tenants/{tenant}", self.port);
-        let client = Client::new(&endpoint, &token)?.repeating(PATIENCE);
+        Ok(Client::new(&endpoint, &token)?)
+    }
+
+    async fn play(&self, scenario: &Json) -> Result<()> {
+        let tenant = scenario["tenant"].as_str().unwrap_or("acme");
+        let client = self.client(tenant).await?.repeating(PATIENCE);
         clear(&client).await?;
         let mut kept = BTreeMap::new();
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {

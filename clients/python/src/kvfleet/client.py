@@ -518,8 +518,8 @@ class Client:
         """What the tenant uses, and its limits."""
         sent: dict[str, Any] = _read(self._send("GET", f"{self._endpoint}/usage"), json.loads)
         return Usage(
-            storage=Gauge(**sent["storage"]),
-            keys=Gauge(**sent["keys"]),
+            storage=_gauge(sent["storage"]),
+            keys=_gauge(sent["keys"]),
             history=Kept(used=sent["history"]["used"]),
             tombstones=Kept(used=sent["tombstones"]["used"]),
             limits=sent["limits"],
@@ -621,6 +621,10 @@ def _written(response: httpx.Response) -> Written:
 def _results(sent: dict[str, Any]) -> list[Done]:
     # Later servers may say more.
     return [Done(**{name: one[name] for name in Done.__dataclass_fields__ if name in one}) for one in sent["results"]]
+
+
+def _gauge(sent: dict[str, Any]) -> Gauge:
+    return Gauge(used=sent["used"], provisioned=sent["provisioned"])
 
 
 def _imported(sent: dict[str, Any]) -> Imported:

@@ -64,14 +64,14 @@ class Refused(Error):
         self.code = problem["code"]
         self.status = problem["status"]
         self.retryable = problem.get("retryable", False)
-        self.outcome = NOT_APPLIED if self.status < 500 else problem.get("outcome", UNKNOWN)
+        self.outcome = NOT_APPLIED if self.status < 500 or problem.get("outcome") == NOT_APPLIED else UNKNOWN
         self.pointer = problem.get("pointer")
         self.current_revision = problem.get("current_revision")
         self.current_timestamp = problem.get("current_timestamp")
         self.limit = problem.get("limit")
         self.trace_id = problem.get("trace_id")
         # With a revision the write stands, and waits for members that are late.
-        in_doubt = problem.get("outcome") == UNKNOWN and self.current_revision is None
+        in_doubt = problem.get("outcome") not in (None, NOT_APPLIED) and self.current_revision is None
         super().__init__(f"{problem.get('detail', '')} ({self.code}){_DOUBT if in_doubt else ''}")
         self.detail = problem.get("detail", "")
 

@@ -18,14 +18,27 @@ use crate::{
 /// What a page has beside its records: names, the revision, and a cursor, which is a key of 2,048 bytes as base64.
 pub(in crate::http) const FRAME: u64 = 4 << 10;
 
+/// The most JSON of a page that is limited by its [`Measure::Content`]. The largest such page fits as base64.
+const MAX_JSON_BYTES: u64 = 12 << 20;
+
 const ITEMS: &[u8] = b"{\"items\":[";
 const PREFIXES: &[u8] = b",\"prefixes\":[";
+
+/// The bytes that count towards a page's limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum Measure {
+    /// Keys, values and metadata, as far as the page shows them.
+    Content,
+    /// The JSON of the records.
+    Json,
+}
 
 /// How large a page may be, and what it shows.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::http) struct Form {
     /// The most bytes of records, unless the first one alone has more.
     pub(in crate::http) bytes: u64,
+    pub(in crate::http) measure: Measure,
     /// The memory for what stands beside them, at least [`FRAME`].
     pub(in crate::http) beside: u64,
     /// How much of each record.
@@ -49,6 +62,7 @@ pub(in crate::http) struct Page {
     /// Only of a scan with a delimiter. They are written apart, because records may come after them.
     prefixes: Option<Pieces>,
     form: Form,
+    content_bytes: u64,
     now_ms: u64,
     share: Share,
 }
@@ -60,6 +74,7 @@ impl Page {
             items: Pieces::default(),
             prefixes: None,
             form,
+            content_bytes: 0,
             now_ms,
             share,
         }
@@ -105,12 +120,20 @@ impl Page {
         self.items.len().saturating_sub(ITEMS.len() as u64) + prefixes.saturating_sub(PREFIXES.len() as u64)
     }
 
-    /// Whether so much more may come. The first may have more than the page was to have, and then it takes the memory for it or does not
-    /// come.
-    fn has_room(&mut self, more: u64) -> bool {
+    /// Reserves memory for one more element, unless it exceeds the page's limit. The first element may exceed it.
+    fn try_reserve(&mut self, json_bytes: u64, content_bytes: u64) -> bool {
         let before = self.filled();
-        let bytes = before + more;
-        (before == 0 || bytes <= self.form.bytes) && self.share.try_grow(bytes + self.form.beside)
+        let json = before + json_bytes;
+        let content = self.content_bytes + content_bytes;
+        let is_within_limit = match self.form.measure {
+            Measure::Content => content <= self.form.bytes && json <= MAX_JSON_BYTES,
+            Measure::Json => json <= self.form.bytes,
+        };
+        let fits = (before == 0 || is_within_limit) && self.share.try_grow(json + self.form.beside);
+        if fits {
+            self.content_bytes = content;
+        }
+        fits
     }
 }
 
@@ -132,7 +155,11 @@ impl Collect for Page {
     fn add(&mut self, key: &str, record: &Record) -> bool {
         let first = self.items.len() == 0;
         let length = item::length(key, record, self.now_ms, self.form.part);
-        if !self.has_room(u64::from(!first) + length) {
+        let content = match self.form.part {
+            Part::Key => key.len() as u64,
+            _ => record.charge(key),
+        };
+        if !self.try_reserve(u64::from(!first) + length, content) {
             return false;
         }
         raw(&mut self.items, if first { ITEMS } else { b"," });
@@ -145,7 +172,7 @@ impl Collect for Page {
         item::text(&mut json, prefix);
         json.push(b'}');
         let first = self.prefixes.as_ref().is_none_or(|prefixes| prefixes.len() == 0);
-        if !self.has_room(u64::from(!first) + json.len() as u64) {
+        if !self.try_reserve(u64::from(!first) + json.len() as u64, prefix.len() as u64) {
             return false;
         }
         let Some(prefixes) = &mut self.prefixes else {

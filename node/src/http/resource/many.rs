@@ -12,7 +12,7 @@ use crate::{
     http::{
         reply::{
             item::Part,
-            page::{FRAME, Form, Page, Rest},
+            page::{FRAME, Form, Measure, Page, Rest},
         },
         request::{
             body::Received,
@@ -109,6 +109,7 @@ async fn get(call: &mut Call, principal: &Principal, tenant: &str, asked: Asked)
     let deadline = call.deadline()?;
     let form = Form {
         bytes,
+        measure: Measure::Json,
         // The keys, and once more those that are left: in JSON a character may take six bytes.
         beside: FRAME + keys.iter().map(|key| 32 + 7 * key.len() as u64).sum::<u64>(),
         part: Part::Whole,

@@ -10,7 +10,7 @@ use crate::{
         reply::{
             body,
             item::Part,
-            page::{FRAME, Form, Page, Rest},
+            page::{FRAME, Form, Measure, Page, Rest},
         },
         request::{call::Call, cursor, headers, query::Query, refuse},
     },
@@ -128,6 +128,7 @@ fn page_of(call: &Call, query: &mut Query) -> Result<Wanted, Failure> {
     let items = bounded(query, "limit", call.port.app.latest().settings().scan_items.into(), MOST_ITEMS)?;
     let form = Form {
         bytes: most_bytes(call, query)?,
+        measure: Measure::Content,
         beside: FRAME,
         part: if query.flag("keys_only")? { Part::Key } else { Part::Whole },
     };

@@ -99,33 +99,32 @@ async fn the_clusters_page_is_the_default() {
 
 /// A control character is one byte in a value and six in JSON.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_is_cut_by_the_bytes_that_it_has_as_json() {
+async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limit() {
     let client = Client::new().await;
     for key in ["a", "b", "c", "d", "e"] {
-        let value = vec![1; 10_000];
         let path = format!("keys/{key}");
-        let put = client.call("PUT", &path, &[("content-type", "text/plain")], value);
+        let put = client.call(
+            "PUT",
+            &path,
+            &[("content-type", "text/plain"), ("kv-meta-x", "y")],
+            vec![1; 800_000],
+        );
         assert_eq!(put.await.status, 201);
     }
     let scan = async |query: &str| client.ask(&format!("GET keys?{query}")).await;
-    let (mut pages, mut query) = (Vec::new(), "max_bytes=130000".to_owned());
+    let (mut pages, mut query) = (Vec::new(), "max_bytes=8000000".to_owned());
     loop {
         let page = scan(&query).await;
         assert_eq!(page.header("content-type"), Some("application/json"));
-        assert!(page.body.len() <= 130_000 + (4 << 10), "{}", page.body.len());
         let page = page.json();
         pages.push(keys(&page).join(" "));
         let Some(cursor) = page["cursor"].as_str() else { break };
-        query = format!("max_bytes=130000&cursor={cursor}");
+        query = format!("max_bytes=8000000&cursor={cursor}");
     }
-    assert_eq!(pages, ["a b", "c d", "e"]);
-    // By exactly what they have.
-    let two = scan("limit=2").await.json();
-    // A moment with fewer digits is shorter, so the two may differ.
-    let lengths = [0, 1].map(|number: usize| two["items"][number].to_string().len());
-    let both = lengths.iter().sum::<usize>() + ",".len();
-    assert_eq!(keys(&scan(&format!("max_bytes={both}")).await.json()), ["a", "b"]);
-    assert_eq!(keys(&scan(&format!("max_bytes={}", both - 1)).await.json()), ["a"]);
+    assert_eq!(pages, ["a b", "c d", "e"], "three records have more than 12 MiB of JSON");
+    assert_eq!(keys(&scan("max_bytes=1600006").await.json()), ["a", "b"]);
+    assert_eq!(keys(&scan("max_bytes=1600005").await.json()), ["a"]);
+    assert_eq!(keys(&scan("max_bytes=4&keys_only=true").await.json()), ["a", "b", "c", "d"]);
     let head = client.ask("HEAD keys?limit=3").await;
     let length: usize = head.header("content-length").unwrap().parse().unwrap();
     assert_eq!((length, head.body.len()), (scan("limit=3").await.body.len(), 0));

@@ -19,6 +19,8 @@ enum Value {
     One(u64),
     /// One for each value of a label. Those are known when the program is built: each is a time series.
     Each(&'static str, Vec<(&'static str, u64)>),
+    /// The constant 1, with the information in its labels.
+    Info(Vec<(&'static str, String)>),
 }
 
 impl Figure {
@@ -46,6 +48,12 @@ impl Figure {
         Figure { name, help, kind, value }
     }
 
+    /// A gauge of 1 whose labels hold the information. Each change starts a new time series, so it is not exported through OTLP.
+    pub fn info(name: &'static str, help: &'static str, labels: Vec<(&'static str, String)>) -> Self {
+        let (kind, value) = (MetricType::Gauge, Value::Info(labels));
+        Figure { name, help, kind, value }
+    }
+
     /// The metric's name, without `kvfleet_` and `_total`.
     pub fn name(&self) -> &'static str {
         self.name
@@ -61,11 +69,12 @@ impl Figure {
         self.kind == MetricType::Counter
     }
 
-    /// The value of each time series, with its label's name and value if it has one.
+    /// The value of each time series, with its label's name and value if it has one. Empty for [`Figure::info`].
     pub fn series(&self) -> Vec<(Option<(&'static str, &'static str)>, u64)> {
         match &self.value {
             Value::One(value) => vec![(None, *value)],
             Value::Each(label, values) => values.iter().map(|(name, value)| (Some((*label, *name)), *value)).collect(),
+            Value::Info(_) => Vec::new(),
         }
     }
 
@@ -79,6 +88,7 @@ impl Figure {
                 }
                 Ok(())
             }
+            Value::Info(labels) => encode(self.kind, 1, metric.encode_family(labels)?),
         }
     }
 }

@@ -63,6 +63,14 @@ pub(crate) fn state(view: &View) -> Vec<Figure> {
             shown(view.digest().number()),
         ),
         Figure::gauge("state_digest_index", "The log index after which state_digest was taken", applied),
+        Figure::info(
+            "state_digest_info",
+            "The whole digest and its log index as labels; state_digest and state_digest_index need no new series per write",
+            vec![
+                ("applied_index", applied.to_string()),
+                ("digest", format!("{:032x}", view.digest().number())),
+            ],
+        ),
         Figure::gauge("revision", "The last applied revision of the shard", view.revision()),
         Figure::gauge(
             "tenants",

@@ -7,7 +7,7 @@ use axum::{
     extract::State,
     http::{
         HeaderMap,
-        header::{CONTENT_TYPE, VARY},
+        header::{ACCEPT, CONTENT_TYPE, VARY},
     },
     response::{IntoResponse, Response},
     routing::get,
@@ -68,9 +68,9 @@ async fn metrics(State(registry): State<Arc<Registry>>, headers: HeaderMap) -> R
     render(&registry, &headers)
 }
 
-/// One scrape as an HTTP answer: OpenMetrics for those who ask for it, as Prometheus does, and its older text for all others.
+/// Renders one scrape: as OpenMetrics if `Accept` prefers it or is absent, otherwise in the Prometheus text format.
 pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
-    let (media_type, text) = if accept::prefers(headers, "application/openmetrics-text", "text/plain") {
+    let (media_type, text) = if !headers.contains_key(ACCEPT) || accept::prefers(headers, "application/openmetrics-text", "text/plain") {
         ("application/openmetrics-text; version=1.0.0; charset=utf-8", exposition(registry))
     } else {
         let mut text = String::new();
@@ -87,7 +87,6 @@ pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
 mod tests {
     use std::time::Duration;
 
-    use axum::http::header::ACCEPT;
     use kvfleet_api::{
         Code,
         admin::{MemberState, Role},
@@ -164,6 +163,7 @@ mod tests {
             "kvfleet_log_fsyncs_total 5",
             "kvfleet_raft_purged_index 9",
             "kvfleet_state_digest_index 0",
+            r#"kvfleet_state_digest_info{applied_index="0",digest="00000000000000000000000000000000"} 1"#,
             r#"kvfleet_changes_total{kind="put"} 0"#,
             r#"kvfleet_changes_total{kind="delete"} 0"#,
             r#"kvfleet_changes_total{kind="expire"} 0"#,
@@ -188,14 +188,14 @@ mod tests {
             (Some(prometheus), "application/openmetrics-text; version=1.0.0; charset=utf-8"),
             (Some("application/openmetrics-text;q=0"), "text/plain; version=0.0.4; charset=utf-8"),
             (Some("*/*"), "text/plain; version=0.0.4; charset=utf-8"),
-            (None, "text/plain; version=0.0.4; charset=utf-8"),
+            (None, "application/openmetrics-text; version=1.0.0; charset=utf-8"),
         ] {
             let headers = accept.map(|value| (ACCEPT, value.parse().expect("a value"))).into_iter().collect();
             assert_eq!(render(&registry, &headers).headers()[CONTENT_TYPE], media_type, "{accept:?}");
         }
     }
 
-    /// A time series is kept for as long as the reader keeps its history, whatever becomes of it.
+    /// Each new series costs the reader memory. Only `state_digest_info` has labels that change, with the applied index.
     #[test]
     fn the_series_of_a_member_stay_the_same_whatever_its_figures() {
         let series = |figures: MemberFigures| {

@@ -49,7 +49,11 @@ pub fn build(validated: &Validated) -> Option<PodMonitor> {
         spec: json!({
             "selector": matching(names.selector()),
             "podTargetLabels": [LABEL_INSTANCE, LABEL_SHARD],
-            "podMetricsEndpoints": [{ "port": "metrics" }],
+            "podMetricsEndpoints": [{
+                "port": "metrics",
+                // Its labels change with every write, so each scrape would start a new time series.
+                "metricRelabelings": [{ "action": "drop", "sourceLabels": ["__name__"], "regex": "kvfleet_state_digest_info" }],
+            }],
         }),
     })
 }

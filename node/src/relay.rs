@@ -76,6 +76,13 @@ impl Relay {
         self.shard
     }
 
+    /// Tests whether a token with this `shard` claim is for this member's shard.
+    ///
+    /// An absent claim reads as 0. Release 0.1.0 wrote none on any shard, so a member that knows no other shard accepts it from a client.
+    pub fn is_own_shard(&self, claimed: u32, head: &Parts) -> bool {
+        claimed == self.shard || (claimed == 0 && self.links.is_none() && head.extensions.get::<Forwarded>().is_none())
+    }
+
     /// For the metrics port.
     pub fn figures(&self) -> [Figure; 2] {
         let refused = self.refused.load(Ordering::Relaxed);

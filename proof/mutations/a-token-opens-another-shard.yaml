@@ -1,7 +1,7 @@
 proves: a token never opens the tenant of the same id on another shard
 file: node/src/http/request/call.rs
 find: |2-
-  claims.shard != self.port.relay.shard()
+  !self.port.relay.is_own_shard(claims.shard, &self.head)
 replace: |2-
   claims.shard == u32::MAX
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::a_token"]

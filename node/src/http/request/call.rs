@@ -91,7 +91,7 @@ impl Call {
 
     pub(in crate::http) fn claims(&mut self) -> Result<Arc<Claims>, Failure> {
         let claims = claims(&self.port.auth, self.headers())?;
-        if claims.shard != self.port.relay.shard() {
+        if !self.port.relay.is_own_shard(claims.shard, &self.head) {
             // Its numbers mean another tenant here, so no handler gets it. Each begins with this call, and leaves the body to be forwarded.
             self.elsewhere = Some(claims);
             return Err(Failure::new(Code::TokenInvalid, "the token is for another shard"));

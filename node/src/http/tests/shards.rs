@@ -119,6 +119,34 @@ async fn a_token_opens_its_own_shard_and_never_the_same_id_on_another() {
 }
 
 #[tokio::test]
+async fn a_token_without_a_shard_opens_another_shard_only_where_nothing_is_forwarded() {
+    let Shards { near, far, .. } = Shards::start().await;
+    assert_eq!(far.put("a", "far").await.status, 201);
+    let without_shard = Client {
+        token: near.claiming(|claims| claims.iat += 3_600).token,
+        ..far
+    };
+    assert_eq!(without_shard.get("a").await.body, "far");
+
+    let mut forwarded = without_shard.request("GET", "keys/a", &[], "");
+    forwarded.extensions_mut().insert(Forwarded);
+    assert_eq!(Arc::clone(&without_shard.port).answer(forwarded).await.status(), 503);
+
+    let tls = TlsDirectory::open(&near.member.home().join("tls"), CLUSTER).unwrap();
+    let nobody: Addresses = Box::new(|_| Vec::new());
+    let port = Arc::new(Port {
+        app: without_shard.member.app.clone(),
+        auth: near.member.auth.clone(),
+        relay: Relay::new(1, Some((nobody, tls)), 10),
+        requests: Requests::default(),
+        name: None,
+        spans: None,
+    });
+    let forwarding = Client { port, ..without_shard };
+    assert_eq!(forwarding.get("a").await.refused(), (503, Code::NoLeader));
+}
+
+#[tokio::test]
 async fn bodies_are_streamed_both_ways() {
     let Shards {
         far,

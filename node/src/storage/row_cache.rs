@@ -21,7 +21,7 @@ const BYTES: u64 = 48 << 20;
 /// A larger row is not kept: it would push out many small ones, and reading it costs more than the way to it.
 const LARGEST: usize = 32 << 10;
 /// What a row costs beside its bytes: two allocations, and its place in the table.
-const OVERHEAD: u64 = 128;
+const OVERHEAD: u64 = 144;
 /// Readers on as many threads rarely meet.
 const SHARDS: usize = 16;
 /// A guess, for the first allocation only.
@@ -40,7 +40,8 @@ struct Known {
 #[derive(PartialEq, Eq, Hash)]
 struct Place {
     keyspace: Keyspace,
-    key: Box<[u8]>,
+    /// Shares one buffer with the row, which saves a read of a cold cache line per lookup.
+    key: Bytes,
 }
 
 /// The same, not yet owned. Its fields are hashed as those of [`Place`] are.
@@ -129,13 +130,14 @@ impl RowCache {
 fn keep(shard: &mut Shard, sought: Sought<'_>, row: Option<&Bytes>, since: u64) {
     match row {
         Some(row) if sought.key.len() + row.len() <= LARGEST => {
+            let mut key = Bytes::from([sought.key, row].concat());
             let known = Known {
-                row: Some(Bytes::copy_from_slice(row)),
+                row: Some(key.split_off(sought.key.len())),
                 since,
             };
             let place = Place {
                 keyspace: sought.keyspace,
-                key: sought.key.into(),
+                key,
             };
             shard.rows.insert(place, known);
         }

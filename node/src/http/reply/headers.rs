@@ -18,9 +18,9 @@ pub(in crate::http) const VARY_BY_FORMAT: &str = "accept, accept-encoding";
 /// proxy usually adds one.
 const MAX_HEADERS: usize = 95;
 
-/// Adds `Vary` to a successful read whose handler has not set it.
+/// Adds `Vary` to a successful read whose handler has not set it. The handler of a single record always sets it.
 pub(in crate::http) fn vary(method: &Method, route: &str, response: &mut Response) {
-    if response.status() == StatusCode::OK && matches!(*method, Method::GET | Method::HEAD) {
+    if route != path::KEY && response.status() == StatusCode::OK && matches!(*method, Method::GET | Method::HEAD) {
         let names = if route == path::CHANGES {
             VARY_BY_FORMAT
         } else {
@@ -95,7 +95,10 @@ pub(in crate::http) fn details(call: &Call, response: &mut Response) {
 
 /// `Prefer: kv-details` (RFC 7240: preferences that are not known are ignored).
 fn prefers_details(headers: &HeaderMap) -> bool {
-    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    let values = headers
+        .get_all(const { HeaderName::from_static("prefer") })
+        .iter()
+        .filter_map(|value| value.to_str().ok());
     values
         .flat_map(|value| value.split(','))
         .any(|preference| preference.trim().eq_ignore_ascii_case("kv-details"))

@@ -30,7 +30,7 @@ pub(in crate::http) fn check(headers: &HeaderMap, known: &[&str], conditions: &[
             return Err(refuse::parameter(name.as_str(), "this call takes no such condition"));
         }
     }
-    if headers.contains_key(kv::IDEMPOTENCY_KEY) && !known.contains(&kv::IDEMPOTENCY_KEY) {
+    if headers.contains_key(const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) }) && !known.contains(&kv::IDEMPOTENCY_KEY) {
         return Err(refuse::parameter(
             "Idempotency-Key",
             "it is for calls that write by POST or PATCH, but for an import; leave it out: this call may be repeated without, with a condition such as \

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::{otlp::Caller, problem};
 
@@ -16,7 +16,10 @@ pub(in crate::http) struct Trace {
 impl Trace {
     pub(in crate::http) fn of(headers: &HeaderMap) -> Self {
         let cell = OnceLock::new();
-        let given = headers.get("traceparent").and_then(|value| value.to_str().ok()).and_then(parse);
+        let given = headers
+            .get(const { HeaderName::from_static("traceparent") })
+            .and_then(|value| value.to_str().ok())
+            .and_then(parse);
         let caller = given.and_then(|(id, parent)| {
             // The cell is new.
             let _ = cell.set(id.to_owned());

@@ -121,7 +121,7 @@ test-clients: ## what uses kvfleet from outside: both clients, a generated one, 
 	@dev/nginx > /dev/null
 	dev/cargo build --bin kvnode
 	$(TEST) --quiet --test conformance
-	clients/tests/run
+	clients/tests/run . "$(CURDIR)/compat/tests"
 
 .PHONY: test-image
 test-image: ## the node's image without Kubernetes: as docs/install.md starts it
@@ -149,10 +149,10 @@ test-faults: ## the whole proof with real processes: 100 histories, 100 frozen l
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
 
-# Two versions in one group: proof/upgrade-from names the program before. KVFLEET_SEED repeats a round.
+# Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 .PHONY: upgrade test-upgrade test-upgrade-cluster
-upgrade: ## the program before and this one mixed in one group, one round
+upgrade: ## the previous release and this version in one group, one round; the migration of data of 0.1.0
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(UPGRADE)

@@ -1,0 +1,20 @@
+"""The public surface of this version contains that of every release."""
+
+import pytest
+import surface
+from member import ROOT, program
+
+RELEASES = [line.split()[0] for line in (ROOT / "compat/releases").read_text().splitlines() if line and not line.startswith("#")]
+
+
+@pytest.fixture(scope="module")
+def current(tmp_path_factory):
+    return set(surface.of(ROOT, program(tmp_path_factory.mktemp("member"))[0]))
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_nothing_of_a_release_is_missing(release, current):
+    released = (ROOT / "compat" / release / "surface.txt").read_text().splitlines()
+    assert {item.split()[0] for item in released} >= {"route", "parameter", "header", "flag", "crd", "value", "metric", "error"}
+    missing = [item for item in released if item not in current]
+    assert not missing, f"{release} had these, so they must stay:\n" + "\n".join(missing)

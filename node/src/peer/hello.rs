@@ -102,7 +102,7 @@ pub(super) enum HelloError {
     NoCommonFormat { own: Box<Hello>, theirs: Box<Hello> },
     #[error("member {name} is of another cluster")]
     OtherCluster { name: String },
-    #[error("it did not begin with a hello: it is no member, or its program is older than the first release: upgrade it")]
+    #[error("it did not begin with a hello: it is no member, or it runs kvnode 0.1.0: stop all members and upgrade them together")]
     NoHello,
     #[error("it said no hello within {LIMIT:?}")]
     Late,

@@ -15,6 +15,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
 use serde::Serialize;
 
@@ -140,11 +141,17 @@ struct IdLine {
     index: u64,
 }
 
-/// Writes the entries of `range`, then the last line. Blocking.
+/// Writes the entries of `range`, then the last line. `convert` brings an entry of an earlier format into the current one. Blocking.
 ///
 /// # Errors
 /// [`DumpError`]; [`DumpError::Log`] only after everything that can be read has been written.
-pub fn write(data_dir: &Path, range: RangeInclusive<u64>, values: bool, out: &mut dyn Write) -> Result<(), DumpError> {
+pub fn write(
+    data_dir: &Path,
+    range: RangeInclusive<u64>,
+    values: bool,
+    convert: fn(Bytes) -> Bytes,
+    out: &mut dyn Write,
+) -> Result<(), DumpError> {
     let directory = data_dir.join("raft");
     if !directory.is_dir() {
         return Err(DumpError::NoLog { path: data_dir.to_owned() });
@@ -153,10 +160,11 @@ pub fn write(data_dir: &Path, range: RangeInclusive<u64>, values: bool, out: &mu
     let inspection = Inspection::of(&directory).map_err(DumpError::Log)?;
     let mut out = BufWriter::new(out);
     for found in inspection.entries(range) {
-        let found = found.map_err(|source| DumpError::Io {
+        let mut found = found.map_err(|source| DumpError::Io {
             path: directory.clone(),
             source,
         })?;
+        found.entry.payload = convert(found.entry.payload);
         put(&mut out, &line(found, values))?;
     }
     let id = |id: LogId| IdLine {

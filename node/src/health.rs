@@ -64,6 +64,12 @@ impl Health {
         }
     }
 
+    /// The data directory is being migrated. The member counts as started, so that no startup probe ends a long migration.
+    pub fn migrating(&self) {
+        let reason = "the member is migrating its data directory".to_owned();
+        self.standing.store(Arc::new(Standing::Away(Code::NoLeader, reason)));
+    }
+
     /// The member goes away: it stays alive and started, and is not ready any more.
     pub fn draining(&self) {
         let reason = "the member is shutting down".to_owned();

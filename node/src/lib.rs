@@ -23,6 +23,7 @@ pub mod lifecycle;
 pub mod log;
 pub mod logging;
 pub mod metrics;
+pub mod migration;
 pub mod otlp;
 pub mod panics;
 pub mod peer;

@@ -8,7 +8,7 @@ use kvfleet_node::{
     config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
     data_dir, dump_log,
     lifecycle::{self, Signals, with_sources},
-    logging, panics,
+    logging, migration, panics,
     runtime::Runtimes,
     standalone::{certificates, join_token},
 };
@@ -120,7 +120,13 @@ fn print_log(arguments: &DumpLogArguments) -> ExitCode {
         to,
         values,
     } = arguments;
-    match dump_log::write(data_dir, *from..=*to, *values, &mut std::io::stdout().lock()) {
+    match dump_log::write(
+        data_dir,
+        *from..=*to,
+        *values,
+        migration::readable_entry,
+        &mut std::io::stdout().lock(),
+    ) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&error),
     }

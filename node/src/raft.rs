@@ -35,7 +35,7 @@ pub use engine::encoding::{Admission, Barrier, Change, JoinAnswer, JoinRequest, 
 pub use error::{InitializeError, MembershipError, MembershipRefusal, NotEverywhere, ProposeError, ReadError, StartError, TransferError};
 pub use group::Group;
 pub use leadership::{disk_stall::Stall, status::GroupStatus};
-pub use logged_entry::Logged;
+pub use logged_entry::{Logged, membership_payload};
 pub use membership::{
     ask_group::{AskGroupError, join, release},
     join::Gatekeeper,

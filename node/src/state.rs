@@ -24,7 +24,7 @@ mod level;
 mod list;
 mod machine;
 mod maintain;
-mod meta;
+pub(crate) mod meta;
 mod moment;
 mod operation;
 mod overlay;
@@ -70,6 +70,7 @@ pub use request_id::RequestId;
 pub use response::{Answer, Part, Response};
 pub(crate) use tenants::commands::first_limits;
 pub use tenants::{Tenant, TenantId};
+pub(crate) use usage::encode_usage;
 pub use view::{
     View,
     expired::Expired,

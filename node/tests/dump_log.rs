@@ -144,7 +144,7 @@ fn write_log(data_dir: &Path) {
 
 fn dump(data_dir: &Path, range: std::ops::RangeInclusive<u64>, values: bool) -> (String, Result<(), DumpError>) {
     let mut out = Vec::new();
-    let outcome = dump_log::write(data_dir, range, values, &mut out);
+    let outcome = dump_log::write(data_dir, range, values, std::convert::identity, &mut out);
     (String::from_utf8(out).unwrap(), outcome)
 }
 

@@ -70,7 +70,7 @@ pub enum DataDirError {
         configured: u32,
     },
     /// `identity.json` cannot be understood.
-    #[error("data directory {}: identity.json is damaged ({problem}); restore the file, or give this member an empty directory", path.display())]
+    #[error("data directory {}: identity.json is damaged ({problem}); restore the file, or replace this member while a majority of its group runs", path.display())]
     BadIdentity {
         /// The directory.
         path: PathBuf,
@@ -80,7 +80,7 @@ pub enum DataDirError {
     /// There is data, and no identity.
     #[error(
         "data directory {}: holds `{part}` but no identity.json, so it cannot be told whose data it is; restore identity.json, \
-         or give this member an empty directory",
+         or replace this member while a majority of its group runs",
         path.display()
     )]
     IdentityLost {
@@ -91,8 +91,8 @@ pub enum DataDirError {
     },
     /// `aside.json` cannot be understood.
     #[error(
-        "data directory {}: aside.json is damaged ({problem}), so a replacement that was under way cannot be finished; give this member \
-         an empty directory",
+        "data directory {}: aside.json is damaged ({problem}), so a replacement that was under way cannot be finished; replace this \
+         member while a majority of its group runs",
         path.display()
     )]
     BadAside {

@@ -374,6 +374,7 @@ impl Readable {
                 keys,
                 next,
             },
+            Command::Converted(command) => Readable::of(*command, values),
             Command::ReapTombstones {
                 tenant: TenantId(tenant),
                 keys,

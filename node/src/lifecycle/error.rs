@@ -8,6 +8,7 @@ use crate::{
     data_dir::DataDirError,
     descriptors::TooFewDescriptors,
     log::OpenError,
+    migration::MigrationError,
     peer::TransportError,
     raft::StartError,
     standalone::{certificates::CertificatesError, signing::SigningKeyError, tenants::TenantsFileError},
@@ -45,6 +46,10 @@ pub enum LifecycleError {
     /// The token keys cannot be used.
     #[error("tokenKeys: {0}")]
     TokenKeys(#[from] KeysError),
+    /// The data of an earlier release cannot be migrated. Never counts as damage: a quarantined member could be replaced, while its
+    /// data is still of use to that release.
+    #[error(transparent)]
+    Migration(#[from] MigrationError),
     /// The log cannot be opened.
     #[error("the write-ahead log cannot be opened")]
     Log(#[from] OpenError),

@@ -1,4 +1,4 @@
-//! From a configuration to an open member: lock, identity, certificates, log, state machine, group, ports. In this order, because each
+//! From a configuration to an open member: lock, identity, certificates, migration, log, state machine, group, ports. In this order, because each
 //! needs the one before, and because nothing may be written before the lock is held.
 
 use std::{sync::Arc, time::Duration};
@@ -26,8 +26,10 @@ use crate::{
     admin,
     config::{Data, Mode},
     data_dir::{self, DataDir},
+    health::Health,
+    migration::{self, Step},
     raft::{Group, GroupSettings},
-    storage::Maintenance,
+    storage::{self, Maintenance},
     tls::TlsDirectory,
 };
 
@@ -68,6 +70,17 @@ pub(super) async fn open(process: &Process) -> Result<Opened<'_>, LifecycleError
     }
 }
 
+/// The blocking task owns the directory, so the lock stays held if a signal cancels the start while the task still writes.
+async fn migrate(data_dir: DataDir, health: Health) -> Result<DataDir, LifecycleError> {
+    let report = move |step| {
+        if step == Step::Started {
+            health.migrating();
+        }
+    };
+    let task = move || migration::run(&data_dir, storage::space, report).map(|()| data_dir);
+    Ok(tokio::task::spawn_blocking(task).await??)
+}
+
 async fn open_locked(
     process: &Process,
     lock: data_dir::Lock,
@@ -80,6 +93,7 @@ async fn open_locked(
     let identity = data_dir.identity();
     let (tls_dir, token_keys, duties) = duties::read(&config.mode, &data_dir)?;
     let tls = TlsDirectory::open(&tls_dir, identity.cluster).map_err(LifecycleError::Tls)?;
+    let data_dir = migrate(data_dir, health.clone()).await?;
     let stores = stores::open(&data_dir, config.levels.highest, cluster.is_some(), config.history).await?;
     let (log, views, feeds, flushes) = (stores.log, stores.views, stores.feeds, stores.flushes);
 

@@ -1,12 +1,14 @@
 //! What an entry of the log says, for a reader of a log that is no member of its group. In: the bytes of a log entry. Out: plain
 //! values. Absent: files (`log`), and any effect.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
 
 use super::engine::{
     encoding,
-    types::{Data, Payload, members},
+    types::{Data, Member, Membership, Payload, members},
 };
 use crate::state::{
     Proposal,
@@ -57,4 +59,12 @@ impl Logged {
             Err(error) => Logged::Unreadable(error.to_string()),
         }
     }
+}
+
+/// Encodes the fields of [`Logged::Membership`] as a log entry. Returns `None` if a voter is not among `members`.
+pub fn membership_payload(configurations: Vec<Vec<u64>>, members: Vec<MemberAddress>) -> Option<Bytes> {
+    let configurations = configurations.into_iter().map(|voters| voters.into_iter().collect()).collect();
+    let member = |MemberAddress { id, name, peer, .. }| (id, Member { name, peer });
+    let members: BTreeMap<_, _> = members.into_iter().map(member).collect();
+    Some(encoding::encode_membership(&Membership::new(configurations, members).ok()?))
 }

@@ -9,7 +9,7 @@ pub mod entry;
 pub(crate) mod fields;
 pub(crate) mod numbered;
 
-/// The format byte of messages with numbered fields. A log or a row of format 1 is refused; an entry that holds many proposals has 3.
+/// The format byte of messages with numbered fields. Format 1 is converted at start-up; an entry that holds many proposals has 3.
 pub const FORMAT: u8 = 2;
 
 /// Why bytes could not be read back.
@@ -36,7 +36,7 @@ pub enum DecodeError {
         value: u64,
     },
     /// Another format than the one that is expected here.
-    #[error("{what} of format {found}, and this program reads {known}: start with an empty data directory, or the version that wrote it")]
+    #[error("{what} of format {found}, and this program reads {known}: start the kvnode that wrote it")]
     OtherFormat {
         /// What was read.
         what: &'static str,

@@ -142,6 +142,9 @@ pub enum Command {
         /// No other is kept since before this moment, Unix milliseconds.
         next_ms: u64,
     },
+    /// A command that release 0.1.0 logged. It is applied by the rules of that release, so that it has the same outcome on every member,
+    /// whichever version applied it there. Written by the migration of a log, and never proposed.
+    Converted(Box<Command>),
 }
 
 impl Command {
@@ -159,6 +162,7 @@ impl Command {
             | Command::DeleteTenant { .. }
             | Command::PutSettings(_)
             | Command::SpendToken { .. }
+            | Command::Converted(_)
             | Command::RaiseLevel { .. } => Level::FIRST,
         }
     }
@@ -178,6 +182,7 @@ choice!("command", Command {
     11 = DeleteRange { 1 = tenant, 2 = prefix },
     12 = ReapRange { 1 = tenant, 2 = revision, 3 = keys, 4 = next },
     13 = ReapTombstones { 1 = tenant, 2 = keys, 3 = until_ms, 4 = next_ms },
+    14 = Converted(command),
 });
 
 impl Command {
@@ -259,6 +264,13 @@ impl Command {
                 until_ms,
                 next_ms,
             } => maintain::tombstones::reap(draft, tenant, keys, until_ms, next_ms)?,
+            Command::Converted(command) => {
+                draft.count_all_expired()?;
+                match *command {
+                    Command::Reap { limit } => maintain::reap::reap_converted(draft, limit.rows)?,
+                    other => other.run(draft, now_ms)?,
+                }
+            }
         })
     }
 

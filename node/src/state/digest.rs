@@ -22,7 +22,7 @@ pub struct Digest(u128);
 
 impl Digest {
     /// Adds a row, if it is of a keyspace that the digest covers.
-    pub(super) fn add(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
+    pub(crate) fn add(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_add(hash(keyspace, key, value));
     }
 
@@ -61,7 +61,7 @@ impl Digest {
         Digest(xxh3_128(bytes))
     }
 
-    pub(super) fn encode(self) -> Bytes {
+    pub(crate) fn encode(self) -> Bytes {
         fields::encode(&(self.0,))
     }
 

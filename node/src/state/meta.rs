@@ -46,7 +46,7 @@ pub(super) fn check_format(reader: &dyn Reader) -> Result<bool, StoreError> {
     }
 }
 
-pub(super) fn encode_number(value: u64) -> Bytes {
+pub(crate) fn encode_number(value: u64) -> Bytes {
     fields::encode(&(value,))
 }
 
@@ -59,20 +59,20 @@ pub(super) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
 }
 
 /// One field per token: its number, and the pair of the member and the end.
-pub(super) fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
+pub(crate) fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
     let list: Vec<_> = tokens.iter().map(|(token, held)| (*token, *held)).collect();
     fields::encode(&(list,))
 }
 
-pub(super) fn encode_settings(status: &SettingsStatus) -> Bytes {
+pub(crate) fn encode_settings(status: &SettingsStatus) -> Bytes {
     fields::encode(status)
 }
 
-pub(super) fn encode_applied(applied: Applied) -> Bytes {
+pub(crate) fn encode_applied(applied: Applied) -> Bytes {
     fields::encode(&applied)
 }
 
-pub(super) fn encode_membership(id: Applied, membership: &Bytes) -> Bytes {
+pub(crate) fn encode_membership(id: Applied, membership: &Bytes) -> Bytes {
     fields::encode(&(id, membership.clone()))
 }
 

@@ -178,7 +178,7 @@ impl Header {
         Record { header: self, value }
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 

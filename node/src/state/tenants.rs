@@ -71,7 +71,7 @@ impl Tenant {
         }
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 

@@ -63,6 +63,16 @@ impl Usage {
     }
 }
 
+/// The row of a tenant that has only records.
+pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
+    let usage = Usage {
+        bytes,
+        rows,
+        ..Usage::default()
+    };
+    usage.encode()
+}
+
 /// What a tenant has, as far as it is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Standing {

@@ -58,11 +58,8 @@ pub enum StoreError {
         /// What was kept.
         kept: String,
     },
-    /// The rows were written by a program from before formats could grow.
-    #[error(
-        "the state store has format {found}, made by a version before formats could grow (0.1.0-dev): start with an empty directory, or use the \
-         version that made it"
-    )]
+    /// The rows have an older format, and the start-up did not migrate them.
+    #[error("the state store has format {found} and was not migrated: keep the directory, and start the kvnode that wrote it")]
     OlderFormat {
         /// What was found.
         found: u64,

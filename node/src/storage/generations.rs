@@ -53,30 +53,28 @@ impl FjallStores {
     /// # Errors
     /// [`StoreError::BadPointer`], [`StoreError::Files`], and those of opening the store.
     pub fn open(folder: &Path) -> Result<FjallStore, StoreError> {
-        std::fs::create_dir_all(folder).map_err(failed("create", folder))?;
-        let pointer = folder.join(POINTER);
-        let current = match std::fs::read(&pointer) {
-            Ok(found) => {
-                // What is no text is no name either.
-                let found = String::from_utf8_lossy(&found).into_owned();
-                let name = found.trim_end();
-                // One number, one name: `00` is another directory than `0`.
-                let number = name.parse::<u64>().ok().filter(|number| number.to_string() == name);
-                let whole = number.filter(|number| *number == 0 || folder.join(name).is_dir());
-                whole.ok_or(StoreError::BadPointer { path: pointer, found })?
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                // A set without a pointer was never in use, unless the file was removed by hand.
-                if let Some(found) = sets(folder)?.first() {
-                    let found = format!("nothing (and there is a directory {found})");
-                    return Err(StoreError::BadPointer { path: pointer, found });
-                }
-                point(folder, 0)?;
-                0
-            }
-            Err(source) => return Err(failed("read", &pointer)(source)),
-        };
+        let current = current_or_first(folder)?;
         let store = FjallStore::open(&folder.join(current.to_string()))?;
+        Ok(Self::keep_only(folder, current)?.one(store))
+    }
+
+    /// Removes every set but the current one, without opening that. The caller has checked that it is intact. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::BadPointer`], [`StoreError::Files`].
+    pub fn unopened(folder: &Path) -> Result<Self, StoreError> {
+        Self::keep_only(folder, current_or_first(folder)?)
+    }
+
+    /// The directory of the current set, if there is a pointer. Writes nothing. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::BadPointer`], [`StoreError::Files`].
+    pub fn current(folder: &Path) -> Result<Option<PathBuf>, StoreError> {
+        Ok(read_pointer(folder)?.map(|set| folder.join(set.to_string())))
+    }
+
+    fn keep_only(folder: &Path, current: u64) -> Result<Self, StoreError> {
         let mut next = current + 1;
         for set in sets(folder)? {
             if set != current {
@@ -89,14 +87,13 @@ impl FjallStores {
             }
             next = next.max(set.saturating_add(1));
         }
-        let stores = FjallStores {
+        Ok(FjallStores {
             folder: Arc::new(Folder {
                 path: folder.to_owned(),
                 next: AtomicU64::new(next),
                 flushes: FlushWatch::default(),
             }),
-        };
-        Ok(stores.one(store))
+        })
     }
 
     /// A store as one of these sets.
@@ -104,7 +101,8 @@ impl FjallStores {
         store.among(Arc::new(self.clone()), self.folder.flushes.clone())
     }
 
-    fn directory(&self, set: u64) -> PathBuf {
+    /// The directory of a set.
+    pub fn directory(&self, set: u64) -> PathBuf {
         self.folder.path.join(set.to_string())
     }
 }
@@ -129,6 +127,39 @@ impl Stores for FjallStores {
     fn discard(&self, set: u64) {
         // What stays is removed at the next start.
         let _ = std::fs::remove_dir_all(self.directory(set));
+    }
+}
+
+/// The number of the current set. A folder without a pointer gets one to set 0.
+fn current_or_first(folder: &Path) -> Result<u64, StoreError> {
+    std::fs::create_dir_all(folder).map_err(failed("create", folder))?;
+    match read_pointer(folder)? {
+        Some(current) => Ok(current),
+        None => point(folder, 0).map(|()| 0),
+    }
+}
+
+fn read_pointer(folder: &Path) -> Result<Option<u64>, StoreError> {
+    let pointer = folder.join(POINTER);
+    match std::fs::read(&pointer) {
+        Ok(found) => {
+            // What is no text is no name either.
+            let found = String::from_utf8_lossy(&found).into_owned();
+            let name = found.trim_end();
+            // One number, one name: `00` is another directory than `0`.
+            let number = name.parse::<u64>().ok().filter(|number| number.to_string() == name);
+            let whole = number.filter(|number| *number == 0 || folder.join(name).is_dir());
+            whole.map(Some).ok_or(StoreError::BadPointer { path: pointer, found })
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            // A set without a pointer was never in use, unless the file was removed by hand.
+            if let Some(found) = sets(folder)?.first() {
+                let found = format!("nothing (and there is a directory {found})");
+                return Err(StoreError::BadPointer { path: pointer, found });
+            }
+            Ok(None)
+        }
+        Err(source) => Err(failed("read", &pointer)(source)),
     }
 }
 

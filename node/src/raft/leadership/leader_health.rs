@@ -290,6 +290,7 @@ fn grows(command: &Command, view: &View) -> bool {
         | Command::DeleteRange { .. }
         | Command::ReapRange { .. }
         | Command::ReapTombstones { .. }
+        | Command::Converted(_)
         | Command::ReleaseTenant { .. }
         | Command::DeleteTenant { .. }
         | Command::PutSettings(_)

@@ -83,6 +83,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         | Command::PutSettings(_)
         | Command::RaiseLevel { .. }
         | Command::ReapTombstones { .. }
+        | Command::Converted(_)
         | Command::SpendToken { .. } => None,
     }
 }

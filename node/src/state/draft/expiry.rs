@@ -30,6 +30,14 @@ impl Draft {
         self.tables.clock_ms
     }
 
+    /// Counts every record that is expired at the clock, as release 0.1.0 did for each entry. Key quotas depend on the count.
+    pub(crate) fn count_all_expired(&mut self) -> Result<(), StoreError> {
+        while self.tables.counting() {
+            self.count_expired()?;
+        }
+        Ok(())
+    }
+
     fn count_expired(&mut self) -> Result<(), StoreError> {
         let ahead = self.tables.clock_ms.saturating_add(LOOK_AHEAD_MS);
         let (mut expired, mut next) = (Vec::new(), None);

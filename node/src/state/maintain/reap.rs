@@ -4,7 +4,7 @@
 
 use crate::{
     state::{draft::Draft, keys, maintain::Bound, response::Response, tenants::TenantId},
-    storage::StoreError,
+    storage::{Keyspace, StoreError},
 };
 
 /// Deletes elements of lists that are gone, then old requests, then rows of deleted tenants, oldest first. They take no revision: no reader sees them go.
@@ -27,6 +27,30 @@ pub(crate) fn reap(draft: &mut Draft, limit: Bound) -> Result<Response, StoreErr
         bytes += read;
         tombstones += 1;
         draft.set_tombstone(tenant, next);
+    }
+    Ok(Response::Swept {
+        removed,
+        more: draft.tables.reap_due(),
+    })
+}
+
+/// Reaps as release 0.1.0 did: only records count against the limit, and a deleted tenant's row names exactly its next record. That row
+/// is part of the digest.
+pub(crate) fn reap_converted(draft: &mut Draft, limit: u32) -> Result<Response, StoreError> {
+    let mut removed = 0;
+    while let Some((tenant, from)) = draft.tables.tenants.first_tombstone() {
+        let left = Bound {
+            rows: limit - removed,
+            bytes: u64::MAX,
+        };
+        removed += draft.reap(tenant, from.clone(), left)?.rows;
+        let next = draft.rows.range(Keyspace::Records, keys::records_of(tenant, from)).next();
+        let next = next.transpose()?.map(|(key, _)| key.to_vec());
+        let has_more = next.is_some();
+        draft.set_tombstone(tenant, next);
+        if has_more {
+            break;
+        }
     }
     Ok(Response::Swept {
         removed,

@@ -217,8 +217,7 @@ fn an_older_format_is_refused_and_its_directory_stays_as_it_is() {
     assert!(!error.is_damage(), "it is not the disk's fault");
     assert_eq!(
         error.to_string(),
-        "the state store has format 1, made by a version before formats could grow (0.1.0-dev): start with an empty directory, or use the \
-         version that made it"
+        "the state store has format 1 and was not migrated: keep the directory, and start the kvnode that wrote it"
     );
     assert_eq!(keyspaces(&fjall::Database::builder(directory.path()).open().unwrap()), before);
 }

@@ -315,7 +315,7 @@ fn bytes_of_the_first_format_are_refused_in_words() {
     let error = Proposal::decode(&Bytes::from_static(&[1, 0, 1])).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "a command of format 1, and this program reads 2: start with an empty data directory, or the version that wrote it"
+        "a command of format 1, and this program reads 2: start the kvnode that wrote it"
     );
 }
 

@@ -1,0 +1,77 @@
+//! Reads a log by the rules of recovery, without repairing or otherwise changing it.
+
+use std::io;
+use std::path::Path;
+
+use super::disk::Directory;
+use super::entry::{Entry, LogId, Vote};
+use super::error::OpenError;
+use super::record::{Frame, Salt};
+use super::recovery;
+use super::replay::Replay;
+use super::segment::Held;
+use super::table::Size;
+
+/// The contents that [`Wal::open`](super::Wal::open) would find in a directory. No process may write to it meanwhile.
+#[derive(Default)]
+pub struct ReadOnlyLog {
+    replay: Replay,
+    segments: Vec<(Held, Salt)>,
+}
+
+impl ReadOnlyLog {
+    /// Checks the whole log. A directory without segments is an empty log. Blocks.
+    ///
+    /// # Errors
+    /// As [`Wal::open`](super::Wal::open).
+    pub fn open(directory: &Path) -> Result<Self, OpenError> {
+        let Some(found) = recovery::recover(&Directory::read_only(directory))? else {
+            return Ok(Self::default());
+        };
+        let segments = found.older.into_iter().chain([found.active]);
+        Ok(Self {
+            replay: found.replay,
+            segments: segments.map(|held| (held, found.salt)).collect(),
+        })
+    }
+
+    /// The last vote saved.
+    pub fn vote(&self) -> Option<Vote> {
+        self.replay.standing.vote
+    }
+
+    /// The last commit index saved.
+    pub fn committed(&self) -> Option<LogId> {
+        self.replay.standing.committed
+    }
+
+    /// The last entry, or the last purged one if the log holds none.
+    pub fn last(&self) -> Option<LogId> {
+        self.replay.standing.last
+    }
+
+    /// The last purged entry.
+    pub fn purged(&self) -> Option<LogId> {
+        self.replay.standing.purged
+    }
+
+    /// Number and bytes of its entries.
+    pub fn size(&self) -> Size {
+        self.replay.table.size_from(0)
+    }
+
+    /// All entries in order, read one at a time.
+    pub fn entries(&self) -> impl Iterator<Item = io::Result<Entry>> {
+        (self.replay.table.first()..self.replay.table.end()).map(|index| self.read(index))
+    }
+
+    fn read(&self, index: u64) -> io::Result<Entry> {
+        let unreadable = || io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} is unreadable"));
+        let place = self.replay.table.get(index).ok_or_else(unreadable)?;
+        let segment = self.segments.iter().find(|(held, _)| held.sequence == place.segment);
+        let (held, salt) = segment.ok_or_else(unreadable)?;
+        let mut bytes = vec![0; place.length as usize];
+        held.file.read_at(&mut bytes, place.offset.into())?;
+        Frame::read(&bytes, salt).and_then(|frame| frame.entry()).ok_or_else(unreadable)
+    }
+}

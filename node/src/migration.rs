@@ -1,0 +1,151 @@
+//! Start-up migration of a data directory of release 0.1.0 (format 1) to format 2. No other module reads format 1.
+//!
+//! Members stop at different entries and compare digests afterwards. So each row and each log entry is converted by a pure function, and
+//! applying a converted entry to converted rows gives the conversion of the rows that 0.1.0 would have written.
+//!
+//! The new rows and the new log are written beside the old ones. The change of `sm/CURRENT` is the commit point: before it, 0.1.0 can use
+//! the directory, and the next migration starts over; after it, 0.1.0 refuses the directory, and the next start finishes the migration.
+//! See `docs/formats.md` and ADR 46.
+
+mod decoder;
+mod entry;
+mod error;
+mod new_log;
+mod new_rows;
+mod old_rows;
+mod row;
+mod step;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests;
+
+use std::{io, path::Path, time::Instant};
+
+use bytes::Bytes;
+
+pub use error::MigrationError;
+pub use step::Step;
+
+use self::{error::Cause, new_log::StagedLog, new_rows::Survey, old_rows::OldRows};
+use crate::{
+    data_dir::{self, DataDir},
+    log::{Inspection, ReadOnlyLog},
+    panics,
+    storage::{FjallStores, Space, Stores as _, VolumeBudget},
+};
+
+/// Migrates the directory if it has format 1, or finishes an interrupted migration. `space` measures the file system. Blocks.
+///
+/// # Errors
+/// [`MigrationError`], which says whether 0.1.0 can still use the directory.
+pub fn run(data_dir: &DataDir, space: impl Fn(&Path) -> io::Result<Space>, mut report: impl FnMut(Step)) -> Result<(), MigrationError> {
+    let (directory, begun) = (data_dir.path(), Instant::now());
+    let mut report = |step| {
+        report(step);
+        match step {
+            Step::Started => tracing::warn!(directory = %directory.display(), "migrating the data of release 0.1.0"),
+            _ => tracing::info!(?step, "migration step done"),
+        }
+    };
+    let stopped = |cause| MigrationError::stopped(directory, cause);
+    let unfinished = |cause| MigrationError::unfinished(directory, cause);
+    let budget = VolumeBudget::new(space(directory).ok().map(|space| space.total));
+
+    let staged = if let Some(staged) = StagedLog::left_over(data_dir) {
+        report(Step::Started);
+        staged.refresh(budget).map_err(unfinished)?;
+        staged
+    } else {
+        // Damaged files can make the engine panic. A release build then ends right after `on_panic`.
+        let path = directory.to_owned();
+        let on_panic = move |reason: &str| {
+            let error = MigrationError::stopped(&path, Cause::Panic(reason.to_owned()));
+            tracing::error!(reason, "{error}");
+        };
+        let prepared = panics::caught(on_panic, || prepare(data_dir, budget, &space, &mut report));
+        let prepared = prepared.unwrap_or_else(|reason| Err(Cause::Panic(reason))).map_err(stopped)?;
+        let Some(Prepared { stores, set, log }) = prepared else {
+            return Ok(());
+        };
+        stores.make_current(set).map_err(|error| unfinished(error.into()))?;
+        report(Step::Committed);
+        log
+    };
+    staged.install(&mut report).map_err(unfinished)?;
+    let seconds = begun.elapsed().as_secs_f64();
+    tracing::warn!(seconds, "the data is migrated; release 0.1.0 cannot open it any more");
+    Ok(())
+}
+
+/// A log entry in format 2, for display. An entry that cannot be converted is returned unchanged.
+pub fn readable_entry(payload: Bytes) -> Bytes {
+    entry::convert(&payload).unwrap_or(payload)
+}
+
+/// New rows and a new log that are complete and not in use yet.
+struct Prepared {
+    stores: FjallStores,
+    set: u64,
+    log: StagedLog,
+}
+
+/// Does everything before the commit point. Returns `None` if the directory does not have format 1.
+fn prepare(
+    data_dir: &DataDir,
+    budget: VolumeBudget,
+    space: &impl Fn(&Path) -> io::Result<Space>,
+    report: &mut impl FnMut(Step),
+) -> Result<Option<Prepared>, Cause> {
+    let folder = data_dir.state_machine();
+    if old_rows::has_later_layout(&folder) {
+        return Ok(None);
+    }
+    let old = match OldRows::open(&folder) {
+        Ok(old) if old.format() == Some(old_rows::FORMAT) => old,
+        Ok(old) if old.format().is_some() => return Ok(None),
+        // The rows are missing or unreadable, so only the log can tell which release wrote the directory.
+        opened if has_old_entry(&data_dir.log()) => opened?,
+        _ => return Ok(None),
+    };
+    report(Step::Started);
+
+    let old_log = ReadOnlyLog::open(&data_dir.log())?;
+    check_complete(data_dir.path(), &old_log, old.applied_index()?)?;
+    new_log::check_same_file_system(data_dir)?;
+    let survey = Survey::of(&old)?;
+    // Also removes what an interrupted attempt has left, which must not count as used space.
+    let stores = FjallStores::unopened(&folder)?;
+    let needed = survey.disk_bytes() + new_log::disk_bytes(&old_log, budget);
+    let free = space(&folder).map_err(Cause::io("measure the free space of", &folder))?.free;
+    if free < needed {
+        return Err(Cause::NoSpace { needed, free });
+    }
+    tracing::info!(records = survey.records, needed, free, "the old data is intact");
+    report(Step::Checked);
+
+    let set = new_rows::write(old, &survey, &stores)?;
+    let log = StagedLog::new(data_dir, &stores.directory(set));
+    let written = new_rows::verify(&stores, set).and_then(|()| {
+        report(Step::RowsWritten);
+        log.write(&old_log, budget)
+    });
+    written.inspect_err(|_| stores.discard(set))?;
+    report(Step::LogWritten);
+    Ok(Some(Prepared { stores, set, log }))
+}
+
+/// Whether a log, damaged or not, has an entry of format 1.
+fn has_old_entry(log: &Path) -> bool {
+    Inspection::of(log).is_ok_and(|log| log.entries(0..=u64::MAX).flatten().any(|found| entry::is_old(&found.entry.payload)))
+}
+
+/// Checks that rows and log together hold the whole state, by the rules with which a member starts.
+fn check_complete(directory: &Path, log: &ReadOnlyLog, applied: Option<u64>) -> Result<(), Cause> {
+    if log.vote().is_none() && log.last().is_none() && (applied.is_some() || data_dir::was_member(directory)) {
+        return Err(Cause::LogLost);
+    }
+    match log.purged() {
+        Some(purged) if applied < Some(purged.index) => Err(Cause::RowsBehind { purged: purged.index }),
+        _ => Ok(()),
+    }
+}

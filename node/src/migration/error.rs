@@ -1,0 +1,130 @@
+//! Errors of the migration.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    log::OpenError,
+    state::DecodeError,
+    storage::{self, StoreError},
+};
+
+/// A migration that did not finish. The source of each variant is the cause.
+#[derive(Debug, thiserror::Error)]
+pub enum MigrationError {
+    /// The old data is damaged.
+    #[error(
+        "data directory {}: the data of release 0.1.0 is damaged and was not migrated, so kvnode 0.1.0 finds it as before; restore the \
+         directory from a backup, or replace this member once a majority of its group runs. Cause",
+        path.display()
+    )]
+    Damaged {
+        /// The data directory.
+        path: PathBuf,
+        /// The damage.
+        source: Cause,
+    },
+    /// The disk is too full for a second copy of the data.
+    #[error(
+        "data directory {}: the disk is too full to migrate the data of release 0.1.0, which kvnode 0.1.0 can still use; enlarge the \
+         volume, then start this member again. Cause",
+        path.display()
+    )]
+    DiskFull {
+        /// The data directory.
+        path: PathBuf,
+        /// The check or the write that failed.
+        source: Cause,
+    },
+    /// Another failure before the commit point.
+    #[error(
+        "data directory {}: cannot migrate the data of release 0.1.0, which kvnode 0.1.0 can still use; correct the cause, then start \
+         this member again. Cause",
+        path.display()
+    )]
+    Failed {
+        /// The data directory.
+        path: PathBuf,
+        /// The failure.
+        source: Cause,
+    },
+    /// A failure at or after the commit point.
+    #[error(
+        "data directory {}: the migration from release 0.1.0 is unfinished; correct the cause, then start this version again to finish \
+         it. Cause",
+        path.display()
+    )]
+    Unfinished {
+        /// The data directory.
+        path: PathBuf,
+        /// The failure.
+        source: Cause,
+    },
+}
+
+impl MigrationError {
+    /// Classifies a failure before the commit point.
+    pub(super) fn stopped(directory: &Path, source: Cause) -> Self {
+        let path = directory.to_owned();
+        if matches!(source, Cause::NoSpace { .. }) || storage::is_full(&source) {
+            MigrationError::DiskFull { path, source }
+        } else if source.is_damage() {
+            MigrationError::Damaged { path, source }
+        } else {
+            MigrationError::Failed { path, source }
+        }
+    }
+
+    pub(super) fn unfinished(directory: &Path, source: Cause) -> Self {
+        let path = directory.to_owned();
+        MigrationError::Unfinished { path, source }
+    }
+}
+
+/// The failure that stopped a migration.
+#[derive(Debug, thiserror::Error)]
+pub enum Cause {
+    #[error("the migration needs {} MiB of free space, and there are {} MiB", needed.div_ceil(1 << 20), free >> 20)]
+    NoSpace { needed: u64, free: u64 },
+    #[error(transparent)]
+    Rows(#[from] StoreError),
+    #[error(transparent)]
+    Log(#[from] OpenError),
+    #[error("log entry {index} cannot be decoded")]
+    Entry { index: u64, source: DecodeError },
+    #[error("the log is empty, although the member has been part of a group")]
+    LogLost,
+    #[error("the log begins after entry {purged}, and the rows end before it")]
+    RowsBehind { purged: u64 },
+    #[error("`raft` and `sm` are on different file systems: move them to one")]
+    TwoFileSystems,
+    #[error("the files make the storage engine panic ({0})")]
+    Panic(String),
+    #[error("cannot {action} {}", path.display())]
+    Io {
+        action: &'static str,
+        path: PathBuf,
+        source: io::Error,
+    },
+}
+
+impl Cause {
+    pub(super) fn io(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Cause {
+        move |source| Cause::Io {
+            action,
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    fn is_damage(&self) -> bool {
+        match self {
+            Cause::Rows(error) => error.is_damage(),
+            Cause::Log(error) => matches!(error, OpenError::Damaged { .. }),
+            Cause::Entry { .. } | Cause::LogLost | Cause::RowsBehind { .. } | Cause::Panic(_) => true,
+            Cause::NoSpace { .. } | Cause::TwoFileSystems | Cause::Io { .. } => false,
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Builds the converted log, and puts it in the place of `raft/`.
+//!
+//! The log is staged in `sm/<new set>/migration/`. Every release removes a set that is not current, so a staged log cannot outlive its
+//! rows, and that folder in the current set marks an unfinished migration. `raft/` is the valid log until it is renamed to
+//! `migration/old-raft`; from then on the staged log is.
+
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::mpsc::{self, RecvTimeoutError},
+    time::Duration,
+};
+
+use super::{entry, error::Cause, step::Step};
+use crate::{
+    data_dir::DataDir,
+    log::{self, Done, Entry, ReadOnlyLog, Wal},
+    storage::{FjallStores, VolumeBudget},
+};
+
+/// Bytes of entries in one append, which its last entry may exceed.
+const BATCH_BYTES: usize = 1 << 20;
+/// Interval at which a pending write is checked for a full disk.
+const POLL: Duration = Duration::from_millis(100);
+
+fn options(budget: VolumeBudget) -> log::Options {
+    let defaults = log::Options::default();
+    log::Options {
+        segment_bytes: budget.segment_bytes(),
+        first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
+        cache_bytes: 0,
+        ..defaults
+    }
+}
+
+/// Estimate of the converted log's size on disk. Entries grow by a few bytes, and segments are allocated whole and ahead of their use.
+pub(super) fn disk_bytes(old: &ReadOnlyLog, budget: VolumeBudget) -> u64 {
+    let options = options(budget);
+    let bytes = old.size().bytes + old.size().bytes / 4;
+    if bytes < options.first_segment_bytes / 2 {
+        options.first_segment_bytes
+    } else {
+        bytes + 2 * options.segment_bytes
+    }
+}
+
+/// Checks that the logs can be renamed between `raft/` and `sm/`. After the commit point it would be too late to find that they cannot.
+pub(super) fn check_same_file_system(data_dir: &DataDir) -> Result<(), Cause> {
+    let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).map_err(Cause::io("look up", path));
+    if device(&data_dir.log())? == device(&data_dir.state_machine())? {
+        Ok(())
+    } else {
+        Err(Cause::TwoFileSystems)
+    }
+}
+
+/// The paths involved in replacing the log.
+pub(super) struct StagedLog {
+    /// `raft/`.
+    live: PathBuf,
+    folder: PathBuf,
+    new: PathBuf,
+    old: PathBuf,
+}
+
+impl StagedLog {
+    /// The staging area in the set of rows in `set_directory`.
+    pub(super) fn new(data_dir: &DataDir, set_directory: &Path) -> Self {
+        let folder = set_directory.join("migration");
+        StagedLog {
+            live: data_dir.log(),
+            new: folder.join("raft"),
+            old: folder.join("old-raft"),
+            folder,
+        }
+    }
+
+    /// The staging area of a migration that was interrupted after its commit point.
+    pub(super) fn left_over(data_dir: &DataDir) -> Option<Self> {
+        let current = FjallStores::current(&data_dir.state_machine()).ok()??;
+        Some(StagedLog::new(data_dir, &current)).filter(|staged| staged.folder.is_dir())
+    }
+
+    /// Writes the staged log again if `raft/` is still the valid one: release 0.2.0 may have appended to it since.
+    pub(super) fn refresh(&self, budget: VolumeBudget) -> Result<(), Cause> {
+        if exists(&self.old)? {
+            return Ok(());
+        }
+        remove(&self.new)?;
+        self.write(&ReadOnlyLog::open(&self.live)?, budget)
+    }
+
+    /// Writes the conversion of `old` durably: the same log ids, vote, commit index and purge point.
+    pub(super) fn write(&self, old: &ReadOnlyLog, budget: VolumeBudget) -> Result<(), Cause> {
+        let failed = Cause::io("write the log in", &self.new);
+        let wal = Wal::open(&self.new, options(budget))?;
+        if let Some(vote) = old.vote() {
+            durable(&wal, |done| wal.save_vote(vote, done)).map_err(&failed)?;
+        }
+        if let Some(purged) = old.purged() {
+            durable(&wal, |done| wal.purge_through(purged, done)).map_err(&failed)?;
+        }
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut entries = old.entries().peekable();
+        while let Some(found) = entries.next() {
+            let Entry { id, payload } = found.map_err(Cause::io("read the log in", &self.live))?;
+            let payload = entry::convert(&payload).map_err(|source| Cause::Entry { index: id.index, source })?;
+            bytes += payload.len() + size_of::<Entry>();
+            batch.push(Entry { id, payload });
+            if bytes >= BATCH_BYTES || entries.peek().is_none() {
+                durable(&wal, |done| wal.append(std::mem::take(&mut batch), done)).map_err(&failed)?;
+                bytes = 0;
+            }
+        }
+        wal.save_committed(old.committed());
+        wal.close().map_err(&failed)?;
+        flush_parent(&self.folder)
+    }
+
+    /// Moves the staged log to `raft/` and removes the old one. Continues where an earlier call was interrupted.
+    pub(super) fn install(&self, report: &mut impl FnMut(Step)) -> Result<(), Cause> {
+        if !exists(&self.old)? {
+            rename(&self.live, &self.old)?;
+            report(Step::OldLogMoved);
+        }
+        if exists(&self.new)? {
+            // A start between the two renames creates an empty log.
+            remove(&self.live)?;
+            rename(&self.new, &self.live)?;
+            report(Step::NewLogInstalled);
+        }
+        remove(&self.folder)?;
+        flush_parent(&self.folder)
+    }
+}
+
+/// Waits until a write is durable. The log itself would wait on a full disk forever.
+fn durable(wal: &Wal, write: impl FnOnce(Done)) -> io::Result<()> {
+    let (done, outcome) = mpsc::channel();
+    write(Box::new(move |result| drop(done.send(result))));
+    loop {
+        match outcome.recv_timeout(POLL) {
+            Ok(result) => return result,
+            Err(RecvTimeoutError::Timeout) if wal.metrics().waiting_for_space => return Err(ErrorKind::StorageFull.into()),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return Err(ErrorKind::BrokenPipe.into()),
+        }
+    }
+}
+
+fn exists(path: &Path) -> Result<bool, Cause> {
+    path.try_exists().map_err(Cause::io("look up", path))
+}
+
+fn remove(directory: &Path) -> Result<(), Cause> {
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(Cause::io("remove", directory)(error)),
+        _ => Ok(()),
+    }
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), Cause> {
+    fs::rename(from, to).map_err(Cause::io("rename", from))?;
+    flush_parent(to)?;
+    flush_parent(from)
+}
+
+fn flush_parent(path: &Path) -> Result<(), Cause> {
+    let parent = path.parent().unwrap_or(path);
+    File::open(parent)
+        .and_then(|parent| parent.sync_all())
+        .map_err(Cause::io("flush", parent))
+}

@@ -1,0 +1,123 @@
+//! Conversion of one row. Keys are the same in both formats.
+
+use bytes::Bytes;
+use kvfleet_api::{admin::SettingsStatus, tenant::TenantState};
+
+use super::{
+    decoder::{Decoded, Decoder, FORMAT, unknown},
+    entry,
+};
+use crate::{
+    state::{
+        Applied, DecodeError, Digest, Header, Record, Tenant, TenantId, ValuePlace, encode_usage,
+        keys::{self, TenantRow},
+        meta,
+    },
+    storage::{self, Keyspace, StoreError},
+};
+
+/// Converts the value of a row. A record becomes its header. The row `digest` becomes `digest`, which covers the converted rows.
+pub(super) fn convert(keyspace: Keyspace, key: &[u8], row: &Bytes, digest: Digest) -> Result<Bytes, StoreError> {
+    let unknown_key = || StoreError::damaged(keyspace, "unknown key");
+    let converted = match keyspace {
+        Keyspace::Meta => match key {
+            keys::FORMAT => Ok(Bytes::copy_from_slice(&storage::FORMAT.to_be_bytes())),
+            keys::DIGEST => Ok(digest.encode()),
+            keys::TTL_CURSOR => Ok(row.clone()),
+            keys::REVISION | keys::CLOCK | keys::NEXT_TENANT => number(row),
+            keys::APPLIED => applied(row).map(meta::encode_applied),
+            keys::MEMBERSHIP => Decoder::read(FORMAT, row, membership),
+            keys::SETTINGS => Decoder::read(FORMAT, row, settings),
+            keys::TOKENS => Decoder::read(FORMAT, row, tokens),
+            _ => return Err(unknown_key()),
+        },
+        Keyspace::Tenants => match keys::parse_tenant(key)? {
+            TenantRow::Config(id) => Decoder::read(FORMAT, row, |fields| tenant(id, fields)),
+            TenantRow::Tombstone(_) => Ok(row.clone()),
+            TenantRow::Range(_) => return Err(unknown_key()),
+        },
+        Keyspace::Usage => Decoder::read(FORMAT, row, |fields| {
+            Ok(encode_usage(fields.number("bytes")?, fields.number("rows")?))
+        }),
+        Keyspace::Records => return Ok(record(row)?.header.encode()),
+        Keyspace::Ttl => number(row),
+        _ => return Err(unknown_key()),
+    };
+    converted.map_err(|error| StoreError::damaged(keyspace, error))
+}
+
+/// Decodes a row of `records`.
+pub(super) fn record(row: &Bytes) -> Result<Record, StoreError> {
+    let decoded = Decoder::read(FORMAT, row, |fields| {
+        let value;
+        let header = Header {
+            kind: fields.kind()?,
+            revision: fields.number("revision")?,
+            create_revision: fields.number("create revision")?,
+            created_at_ms: fields.number("creation time")?,
+            updated_at_ms: fields.number("update time")?,
+            expires_at_ms: fields.optional("expiry")?,
+            content_type: fields.content_type()?,
+            metadata: fields.metadata()?,
+            value: {
+                value = fields.rest();
+                ValuePlace::of(&value)
+            },
+            timestamp_ms: None,
+        };
+        Ok(Record { header, value })
+    });
+    decoded.map_err(|error| StoreError::damaged(Keyspace::Records, error))
+}
+
+/// Decodes the row `applied`.
+pub(super) fn applied(row: &Bytes) -> Decoded<Applied> {
+    Decoder::read(FORMAT, row, log_id)
+}
+
+/// Decodes the row `digest`.
+pub(super) fn digest(row: &Bytes) -> Decoded<u128> {
+    let bytes = Decoder::read(FORMAT, row, |fields| Ok(fields.rest()))?;
+    let bytes = <[u8; 16]>::try_from(bytes.as_ref()).map_err(|_| DecodeError::Truncated { field: "digest" })?;
+    Ok(u128::from_be_bytes(bytes))
+}
+
+fn number(row: &Bytes) -> Decoded<Bytes> {
+    Decoder::read(FORMAT, row, |fields| fields.number("number")).map(meta::encode_number)
+}
+
+/// The leader was always 0, and format 2 omits it.
+fn log_id(fields: &mut Decoder) -> Decoded<Applied> {
+    let (term, _leader, index) = (fields.number("term")?, fields.number("leader")?, fields.number("index")?);
+    Ok(Applied { term, index })
+}
+
+fn membership(fields: &mut Decoder) -> Decoded<Bytes> {
+    Ok(meta::encode_membership(log_id(fields)?, &entry::membership(&fields.rest())?))
+}
+
+fn settings(fields: &mut Decoder) -> Decoded<Bytes> {
+    let (revision, settings) = (fields.number("revision")?, fields.settings()?);
+    Ok(meta::encode_settings(&SettingsStatus { revision, settings }))
+}
+
+fn tokens(fields: &mut Decoder) -> Decoded<Bytes> {
+    let tokens = (0..fields.number("tokens")?).map(|_| Ok((fields.number("token")?, (fields.number("member")?, fields.number("expiry")?))));
+    Ok(meta::encode_tokens(&tokens.collect::<Decoded<_>>()?))
+}
+
+fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
+    let tenant = Tenant {
+        id,
+        name: fields.text("name")?,
+        state: match fields.byte("state")? {
+            1 => TenantState::Active,
+            2 => TenantState::Released,
+            other => return unknown("state", other),
+        },
+        revision: fields.number("revision")?,
+        credential_issued_at: fields.number("credential time")?,
+        config: fields.tenant_config()?,
+    };
+    Ok(tenant.encode())
+}

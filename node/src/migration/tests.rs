@@ -1,0 +1,127 @@
+//! Tests on the data directory that release 0.1.0 wrote for `compat/0.1.0`.
+
+mod conversion;
+mod crashes;
+mod refusals;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use super::{MigrationError, Step, old_rows::OldRows};
+use crate::{
+    data_dir::{self, DataDir},
+    log::{Entry, LogId, ReadOnlyLog, Vote},
+    state::Machine,
+    storage::{FjallStores, Keyspace, Row, Space},
+};
+
+/// A data directory in a temporary folder.
+struct Directory(tempfile::TempDir);
+
+/// Everything that a member starts from.
+#[derive(PartialEq)]
+struct Contents {
+    rows: Vec<(Keyspace, Row)>,
+    entries: Vec<Entry>,
+    marks: (Option<Vote>, Option<LogId>, Option<LogId>),
+}
+
+/// A volume that gets the smallest log segments.
+fn small_volume(_: &Path) -> std::io::Result<Space> {
+    let (total, free) = (64 << 20, 32 << 20);
+    Ok(Space { total, free })
+}
+
+fn succeed(command: &mut Command) {
+    assert!(command.status().unwrap().success(), "{command:?}");
+}
+
+impl Directory {
+    fn old() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/0.1.0/data.tar.gz");
+        succeed(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()));
+        let directory = Directory(folder);
+        // Each open of a log searches the zeros behind its end, which is slow in a debug build.
+        let segment = fs::File::options()
+            .write(true)
+            .open(directory.path("raft/00000000000000000001.seg"));
+        segment.unwrap().set_len(256 << 10).unwrap();
+        directory
+    }
+
+    /// The directory as a kill at this moment would leave it.
+    fn copy(&self) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        succeed(Command::new("cp").arg("-R").arg(self.path("")).arg(folder.path()));
+        Directory(folder)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("data").join(name)
+    }
+
+    fn open(&self) -> DataDir {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let lock = runtime.block_on(data_dir::acquire(&self.path(""), Duration::from_secs(30)));
+        DataDir::open(lock.unwrap(), None, 0).unwrap()
+    }
+
+    /// Returns the steps that were reported.
+    fn migrate(&self) -> Result<Vec<Step>, MigrationError> {
+        let mut steps = Vec::new();
+        super::run(&self.open(), small_volume, |step| steps.push(step)).map(|()| steps)
+    }
+
+    fn contents(&self, rows: impl Fn(Keyspace) -> Vec<Row>) -> Contents {
+        let log = ReadOnlyLog::open(&self.path("raft")).unwrap();
+        let named = |keyspace| rows(keyspace).into_iter().map(move |row| (keyspace, row));
+        Contents {
+            rows: Keyspace::ALL.into_iter().flat_map(named).collect(),
+            entries: log.entries().map(Result::unwrap).collect(),
+            marks: (log.vote(), log.committed(), log.purged()),
+        }
+    }
+
+    fn old_contents(&self) -> Contents {
+        let old = OldRows::open(&self.path("sm")).unwrap();
+        assert_eq!(old.format(), Some(1));
+        self.contents(|keyspace| old.scan(keyspace).map(Result::unwrap).collect())
+    }
+
+    fn new_contents(&self) -> Contents {
+        let (_machine, views) = Machine::open(FjallStores::open(&self.path("sm")).unwrap()).unwrap();
+        self.contents(|keyspace| views.latest().rows(keyspace).map(Result::unwrap).collect())
+    }
+
+    /// Changes a keyspace of the old rows through the engine, so that its checksums stay valid.
+    fn edit_rows(&self, keyspace: Keyspace, edit: impl FnOnce(&fjall::Keyspace)) {
+        let database = fjall::Database::builder(self.path("sm/0")).open().unwrap();
+        edit(&database.keyspace(keyspace.name(), fjall::KeyspaceCreateOptions::default).unwrap());
+        database.persist(fjall::PersistMode::SyncAll).unwrap();
+    }
+
+    /// Opens the log for a change.
+    fn edit_log(&self, edit: impl FnOnce(&crate::log::Wal)) {
+        let wal = crate::log::Wal::open(&self.path("raft"), crate::log::Options::default()).unwrap();
+        edit(&wal);
+        wal.close().unwrap();
+    }
+}
+
+fn must_succeed() -> crate::log::Done {
+    Box::new(Result::unwrap)
+}
+
+fn names(directory: &Path) -> Vec<String> {
+    let mut names: Vec<_> = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
+    names.sort();
+    names
+}

@@ -1,0 +1,217 @@
+//! Converted rows and converted entries agree.
+
+use std::fs;
+
+use bytes::Bytes;
+use kvfleet_api::tenant::{Access, RateLimit};
+
+use super::{Directory, must_succeed};
+use crate::{
+    log::{Entry, LogId, ReadOnlyLog},
+    migration::{entry, new_rows::Survey, old_rows::OldRows, row},
+    raft::Logged,
+    state::{Applied, Body, Bound, Command, Condition, Digest, Input, Kind, Machine, Operation, Proposal, Put, TenantId, Ttl, keys},
+    storage::{FjallStore, Keyspace, Row},
+};
+
+/// The bytes with which fjall ends each batch in its journal.
+const BATCH_END: &[u8] = b"FJL\x03";
+
+fn hex(text: &str) -> Bytes {
+    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+    (0..text.len()).step_by(2).map(byte).collect()
+}
+
+fn command(old: &str) -> Command {
+    let Command::Converted(command) = Proposal::decode(&entry::convert(&hex(old)).unwrap()).unwrap().command else {
+        panic!("{old} is not marked as converted");
+    };
+    *command
+}
+
+fn input(Entry { id, payload }: Entry) -> Input {
+    let payload = entry::convert(&payload).unwrap();
+    let body = match Logged::read(payload.clone()) {
+        Logged::Blank => Body::Blank,
+        Logged::Proposal(proposal) => Body::Proposal(proposal),
+        Logged::Membership { .. } => Body::Membership(payload),
+        other => panic!("{other:?}"),
+    };
+    let (term, index) = (id.term, id.index);
+    let id = Applied { term, index };
+    Input { id, body }
+}
+
+/// `ttl_cursor` is only a lower bound for the next sweep. It is in no digest, and may differ between members.
+fn comparable(rows: impl Iterator<Item = Result<Row, crate::storage::StoreError>>) -> Vec<Row> {
+    rows.map(Result::unwrap).filter(|(key, _)| key != keys::TTL_CURSOR).collect()
+}
+
+/// The journal of the old rows has every batch that 0.1.0 wrote, so each prefix of it is a state that a member can stop in. This takes
+/// the states around large batches (sweeps, reaps, large values), the last ones (the key quota), and a sample of the others.
+#[test]
+fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
+    let old = Directory::old();
+    let journal_path = old.path("sm/0/0.jnl");
+    drop(OldRows::open(&old.path("sm")).unwrap());
+    let journal = fs::read(&journal_path).unwrap();
+    let ends = journal
+        .windows(BATCH_END.len())
+        .enumerate()
+        .filter(|(_, bytes)| *bytes == BATCH_END);
+    let ends: Vec<usize> = ends.map(|(at, _)| at + BATCH_END.len()).collect();
+    let is_chosen = |number: usize| number % 200 == 1 || number + 5 > ends.len() || ends[number] - ends[number - 1] > 600;
+
+    let folder = tempfile::tempdir().unwrap();
+    let (mut machine, views) = Machine::open(FjallStore::open(folder.path()).unwrap()).unwrap();
+    let log = ReadOnlyLog::open(&old.path("raft")).unwrap();
+    let mut inputs = log.entries().map(|entry| input(entry.unwrap())).peekable();
+    let (mut in_reap, mut compared) = (false, 0);
+    for number in (1..ends.len()).filter(|number| is_chosen(*number)) {
+        fs::write(&journal_path, &journal[..ends[number]]).unwrap();
+        let rows = OldRows::open(&old.path("sm")).unwrap();
+        let applied = rows.applied_index().unwrap().unwrap();
+        let batch = std::iter::from_fn(|| inputs.next_if(|input| input.id.index <= applied));
+        machine.apply(batch.collect()).unwrap();
+        let survey = Survey::of(&rows).unwrap();
+        for keyspace in Keyspace::ALL {
+            let (converted, replayed) = (comparable(survey.rows(&rows, keyspace)), comparable(views.latest().rows(keyspace)));
+            assert_eq!(converted, replayed, "{keyspace:?} after entry {applied}");
+            in_reap |= keyspace == Keyspace::Tenants && converted.iter().any(|(key, next)| key[0] == b'g' && next.len() > 4);
+        }
+        compared += 1;
+    }
+    assert!(in_reap, "no state between two reaps was compared");
+    assert!(compared >= 15, "only {compared} states were compared");
+}
+
+/// Members that later versions migrate must get the same bytes as those that this one migrates.
+#[test]
+fn the_converted_bytes_never_change() {
+    let tenant = hex("010461636d650108070175036e2f740304058080808004c0843d80048080408008e1d4030002");
+    let converted = row::convert(Keyspace::Tenants, &keys::tenant_config(TenantId(9)), &tenant, Digest::default());
+    let limits = "08808080800410c0843d1880042080804028800830e0d4034002620808c0843d10c0843d";
+    let expected = format!("020809120461636d65180122340a017512036e2f741803200428053224{limits}28083007");
+    assert_eq!(converted.unwrap(), hex(&expected));
+    let record = hex("0102ac0202fad095ffbc31fbd095ffbc31fdd095ffbc310103612f6201016e017600ff");
+    let header = hex("02080210ac02180220fad095ffbc3128fbd095ffbc3130fcd095ffbc313a03612f6242060a016e1201764a040a0200ff");
+    assert_eq!(row::convert(Keyspace::Records, b"", &record, Digest::default()).unwrap(), header);
+    let reap = hex("0208fbd095ffbc31121472121a100a0e08e80710ffffffffffffffffff01");
+    assert_eq!(entry::convert(&hex("01fbd095ffbc3104e807")).unwrap(), reap);
+}
+
+/// The inputs are golden bytes of release 0.1.0.
+#[test]
+fn commands_keep_their_fields() {
+    let put = Put {
+        key: "k/é".to_owned(),
+        value: Bytes::from_static(b"\x00\xff"),
+        kind: Kind::Bytes,
+        content_type: Some("a/b".to_owned()),
+        metadata: vec![("n".to_owned(), "v".to_owned())],
+        ttl: Ttl::Until(1_700_000_000_123),
+        condition: Condition::Revision(42),
+    };
+    let old = "01fbd095ffbc3101ac02046b2fc3a9030103612f6201016e017604fbd095ffbc31042a010200ff";
+    assert_eq!(command(old), Command::one(TenantId(300), Operation::Put(put.clone())));
+    let never = Put {
+        kind: Kind::Json,
+        ttl: Ttl::Never,
+        condition: Condition::Present,
+        ..put
+    };
+    let old = "01fbd095ffbc3101ac02046b2fc3a9020103612f6201016e01760202010200ff";
+    assert_eq!(command(old), Command::one(TenantId(300), Operation::Put(never)));
+    let limit = Bound {
+        rows: 1_000,
+        bytes: u64::MAX,
+    };
+    assert_eq!(command("01fbd095ffbc3103e807"), Command::Sweep { limit });
+    let old = "01fbd095ffbc31050461636d650175036e2f740304058080808004c0843d80048080408008e1d4030002";
+    let Command::PutTenant { config, .. } = command(old) else {
+        panic!()
+    };
+    let limits = config.limits;
+    assert_eq!((limits.ttl_default_ms, limits.ttl_max_ms), (Some(60_000), None));
+    assert_eq!((limits.access, limits.rate_limit), (Access::ReadOnly, RateLimit::HIGHEST));
+}
+
+#[test]
+fn a_spent_join_token_is_the_same_row_from_the_log_and_from_the_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut machine, views) = Machine::open(FjallStore::open(folder.path()).unwrap()).unwrap();
+    let id = LogId {
+        term: 1,
+        leader: 0,
+        index: 1,
+    };
+    let payload = hex("01fbd095ffbc310907ffffffffffffffffff01fbd095ffbc31");
+    machine.apply(vec![input(Entry { id, payload })]).unwrap();
+    let old = hex("010107ffffffffffffffffff01fbd095ffbc31");
+    let converted = row::convert(Keyspace::Meta, keys::TOKENS, &old, Digest::default()).unwrap();
+    assert!(comparable(views.latest().rows(Keyspace::Meta)).contains(&(Bytes::from_static(keys::TOKENS), converted)));
+}
+
+#[test]
+fn no_truncated_or_extended_entry_is_converted() {
+    let old = Directory::old();
+    let log = ReadOnlyLog::open(&old.path("raft")).unwrap();
+    for Entry { payload, .. } in log
+        .entries()
+        .map(Result::unwrap)
+        .filter(|entry| (1..200).contains(&entry.payload.len()))
+        .take(40)
+    {
+        assert!((1..payload.len()).all(|length| entry::convert(&payload.slice(..length)).is_err()));
+        assert!(entry::convert(&[&payload[..], &[0]].concat().into()).is_err());
+    }
+}
+
+#[test]
+fn the_log_keeps_its_ids_vote_commit_index_and_purge_point() {
+    let directory = Directory::old();
+    directory.edit_log(|wal| {
+        let id = |index| wal.read(index..index + 1, 0).unwrap()[0].id;
+        wal.save_committed(Some(id(wal.last().unwrap().index - 3)));
+        wal.purge_through(id(100), must_succeed());
+    });
+    let old = directory.old_contents();
+    directory.migrate().unwrap();
+    let new = directory.new_contents();
+    assert!(matches!(old.marks, (Some(_), Some(_), Some(_))));
+    assert_eq!(new.marks, old.marks);
+    assert!(
+        new.entries
+            .iter()
+            .map(|entry| entry.id)
+            .eq(old.entries.iter().map(|entry| entry.id))
+    );
+    assert!(!new.entries.iter().any(|entry| entry::is_old(&entry.payload)));
+}
+
+#[test]
+fn a_directory_that_never_joined_a_group_becomes_a_blank_one() {
+    let directory = Directory::old();
+    for part in ["raft", "sm/0"] {
+        fs::remove_dir_all(directory.path(part)).unwrap();
+    }
+    fs::remove_file(directory.path("members.json")).unwrap();
+    for keyspace in crate::migration::old_rows::KEYSPACES {
+        directory.edit_rows(keyspace, |_| {});
+    }
+    directory.edit_rows(Keyspace::Meta, |meta| meta.insert(keys::FORMAT, 1_u64.to_be_bytes()).unwrap());
+    assert!(!directory.migrate().unwrap().is_empty());
+    let new = directory.new_contents();
+    assert_eq!((new.rows.len(), new.entries.len(), new.marks), (1, 0, (None, None, None)));
+}
+
+/// 0.1.0 rebuilds lost rows from a log that was never purged.
+#[test]
+fn a_complete_log_without_rows_is_converted() {
+    let directory = Directory::old();
+    fs::remove_dir_all(directory.path("sm")).unwrap();
+    directory.migrate().unwrap();
+    let new = directory.new_contents();
+    assert_eq!(new.rows.len(), 1);
+    assert!(new.entries.len() > 1_000 && !new.entries.iter().any(|entry| entry::is_old(&entry.payload)));
+}

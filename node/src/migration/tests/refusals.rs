@@ -1,0 +1,125 @@
+//! Damage or a full disk stops the migration with the cause, and leaves the old data as it was.
+
+use std::{fs, process::Command};
+
+use bytes::Bytes;
+
+use super::{Directory, MigrationError, must_succeed, names, succeed};
+use crate::{
+    lifecycle::with_sources,
+    log::{Entry, LogId},
+    migration,
+    storage::{Keyspace, Space},
+};
+
+fn assert_damaged(directory: &Directory, cause: &str) {
+    let before = (names(&directory.path("sm")), fs::read(directory.path("sm/CURRENT")).unwrap());
+    let error = directory.migrate().unwrap_err();
+    let message = with_sources(&error);
+    assert!(
+        matches!(error, MigrationError::Damaged { .. }) && message.contains(cause),
+        "{message}"
+    );
+    assert_eq!(
+        (names(&directory.path("sm")), fs::read(directory.path("sm/CURRENT")).unwrap()),
+        before
+    );
+}
+
+fn assert_damaged_and_unchanged(directory: &Directory, cause: &str) {
+    let before = directory.old_contents();
+    assert_damaged(directory, cause);
+    assert!(directory.old_contents() == before);
+}
+
+#[test]
+fn a_changed_value_does_not_get_a_valid_digest() {
+    let directory = Directory::old();
+    directory.edit_rows(Keyspace::Records, |records| {
+        let (key, value) = records.first_key_value().unwrap().into_inner().unwrap();
+        records.insert(key, [value.as_ref(), b"!"].concat()).unwrap();
+    });
+    assert_damaged_and_unchanged(&directory, "the rows have digest");
+}
+
+#[test]
+fn a_row_that_cannot_be_decoded_is_named() {
+    let directory = Directory::old();
+    directory.edit_rows(Keyspace::Usage, |usage| usage.insert([0, 0, 0, 1], [1, 5]).unwrap());
+    assert_damaged_and_unchanged(&directory, "keyspace usage");
+}
+
+#[test]
+fn an_entry_that_cannot_be_decoded_is_named() {
+    let directory = Directory::old();
+    let mut index = 0;
+    directory.edit_log(|wal| {
+        let last = wal.last().unwrap();
+        index = last.index + 1;
+        let (id, payload) = (LogId { index, ..last }, Bytes::from_static(b"\x01\x05\x63"));
+        wal.append(vec![Entry { id, payload }], must_succeed());
+    });
+    assert_damaged_and_unchanged(&directory, &format!("log entry {index} cannot be decoded"));
+}
+
+#[test]
+fn rows_that_end_before_the_log_begins_are_refused() {
+    let directory = Directory::old();
+    directory.edit_log(|wal| wal.purge_through(wal.last().unwrap(), must_succeed()));
+    assert_damaged_and_unchanged(&directory, "the rows end before it");
+}
+
+#[test]
+fn a_lost_log_is_refused() {
+    let directory = Directory::old();
+    fs::remove_dir_all(directory.path("raft")).unwrap();
+    fs::create_dir(directory.path("raft")).unwrap();
+    assert_damaged_and_unchanged(&directory, "the log is empty");
+}
+
+#[test]
+fn rows_that_cannot_be_opened_are_recognised_as_old_by_the_log() {
+    for (file, cause) in [
+        ("sm/CURRENT", "no directory of ours"),
+        ("sm/0/version", "cannot open the state store"),
+    ] {
+        let directory = Directory::old();
+        fs::write(directory.path(file), "damaged").unwrap();
+        assert_damaged(&directory, cause);
+    }
+}
+
+#[test]
+fn damage_in_format_2_is_left_to_the_usual_start() {
+    let directory = Directory::old();
+    directory.migrate().unwrap();
+    fs::write(directory.path("sm/CURRENT"), "damaged").unwrap();
+    assert_eq!(directory.migrate().unwrap(), []);
+}
+
+#[test]
+fn too_little_space_is_found_before_anything_is_written() {
+    let directory = Directory::old();
+    let before = directory.old_contents();
+    let (total, free) = (8 << 30, 5 << 20);
+    let error = migration::run(&directory.open(), |_| Ok(Space { total, free }), |_| {}).unwrap_err();
+    let message = with_sources(&error);
+    assert!(matches!(error, MigrationError::DiskFull { .. }), "{message}");
+    assert!(
+        message.contains("enlarge the volume") && message.contains("there are 5 MiB"),
+        "{message}"
+    );
+    assert_eq!(names(&directory.path("sm")), ["0", "CURRENT"]);
+    assert!(directory.old_contents() == before);
+}
+
+#[test]
+fn a_log_on_another_file_system_is_refused_before_the_commit_point() {
+    let (directory, other) = (Directory::old(), tempfile::tempdir_in("/dev/shm").unwrap());
+    succeed(Command::new("mv").arg(directory.path("raft")).arg(other.path()));
+    std::os::unix::fs::symlink(other.path().join("raft"), directory.path("raft")).unwrap();
+    let error = directory.migrate().unwrap_err();
+    assert!(matches!(error, MigrationError::Failed { .. }), "{error}");
+    assert!(with_sources(&error).contains("different file systems"));
+    assert_eq!(names(&directory.path("sm")), ["0", "CURRENT"]);
+}

@@ -70,6 +70,8 @@ pub struct Shape {
     pub descriptors: Option<u32>,
     /// How much memory each member may have, bytes; none = all of the machine's.
     pub memory: Option<u64>,
+    /// The fields of [`TENANT`] in the file of `--tenants`, other than its name.
+    pub tenant: &'static str,
     /// More tenants than [`TENANT`]: items of the file of `--tenants`.
     pub tenants: String,
     /// Whether the members' clocks can be set ([`Fleet::set_clock`]).
@@ -87,6 +89,7 @@ impl Shape {
             arguments: Vec::new(),
             descriptors: None,
             memory: None,
+            tenant: UNHURRIED,
             tenants: String::new(),
             clocks: false,
         }
@@ -150,7 +153,7 @@ impl Fleet {
             group: Group::new(
                 &program.path,
                 &directory,
-                &format!("- name: {TENANT}\n  {UNHURRIED}\n{}", shape.tenants),
+                &format!("- name: {TENANT}\n  {}\n{}", shape.tenant, shape.tenants),
             )?,
             shape,
             directory,

@@ -34,8 +34,12 @@ pub struct Standing {
     pub last_log_index: u64,
     /// The last applied log index.
     pub applied_index: u64,
+    /// The last log index that it has purged.
+    pub purged_index: u64,
     /// How often it has sent its whole state to another member.
     pub snapshots_sent: u64,
+    /// A log index, and the low 53 bits of the digest of its rows after that entry.
+    pub digest: (u64, u64),
 }
 
 /// An HTTP client to be completed with timeouts.
@@ -68,7 +72,9 @@ impl Fleet {
             quarantined: figure("kvfleet_quarantined") == 1,
             last_log_index: figure("kvfleet_raft_last_log_index"),
             applied_index: figure("kvfleet_raft_applied_index"),
+            purged_index: figure("kvfleet_raft_purged_index"),
             snapshots_sent: figure("kvfleet_snapshots_sent_total"),
+            digest: (figure("kvfleet_state_digest_index"), figure("kvfleet_state_digest")),
         })
     }
 

@@ -18,12 +18,14 @@ mod joining;
 mod levels;
 mod member;
 mod membership;
+mod migration;
 mod neighbours;
 mod quarantine;
 mod rates;
 mod reads;
 mod releases;
 mod replacement;
+mod stored_data;
 mod strangers;
 mod threads;
 #[path = "../../../proof/src/time_limit.rs"]

@@ -13,6 +13,12 @@ pub fn program() -> Result<Program> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let releases = std::fs::read_to_string(folder.join("../compat/releases")).context("compat/releases")?;
     let commit = releases.split_whitespace().last().context("compat/releases names no release")?;
+    of_commit(commit)
+}
+
+/// The same for any commit.
+pub fn of_commit(commit: &str) -> Result<Program> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     Program::at(&build(folder, commit, profile(&Program::under_test()?.path))?)
 }
 

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod before;
+mod migration;
 mod refusal;
 mod rolling;
 mod round;

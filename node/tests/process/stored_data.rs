@@ -1,0 +1,182 @@
+//! Opens the committed data directory of each release (`compat/make-data`), and compares it with what that release served.
+
+use std::{
+    fmt::Write as _,
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+    time::SystemTime,
+};
+
+use kvfleet_api::{
+    admin::SettingsStatus,
+    tenant::{Access, RateLimit, TenantState, TenantStatus},
+};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
+use crate::{
+    http::{self, Tenant, is_ready},
+    member::{Member, eventually, free_ports, kvnode},
+};
+
+fn compat() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat")
+}
+
+/// An unpacked data directory, with new certificates for its cluster.
+pub struct Stored {
+    home: tempfile::TempDir,
+    expected: Value,
+    base: u16,
+}
+
+impl Stored {
+    pub fn of(version: &str) -> Stored {
+        let (home, release) = (tempfile::tempdir().unwrap(), compat().join(version));
+        let expected = fs::read(release.join("data.json")).unwrap_or_else(|error| panic!("run compat/make-data {version}: {error}"));
+        let expected: Value = serde_json::from_slice(&expected).unwrap();
+        let mut tar = Command::new("tar");
+        tar.arg("-xzf").arg(release.join("data.tar.gz")).current_dir(home.path());
+        assert!(tar.status().unwrap().success());
+        let certs = home.path().join("certs");
+        let cluster = expected["cluster"].as_str().unwrap();
+        let made = kvnode(&["certs", "--cluster-id", cluster, "--out", certs.to_str().unwrap()]);
+        assert!(made.status.success(), "{made:?}");
+        fs::write(certs.join("jwks.json"), expected["jwks"].to_string()).unwrap();
+        let base = free_ports(5);
+        Stored { home, expected, base }
+    }
+
+    pub fn data(&self) -> PathBuf {
+        self.home.path().join("data")
+    }
+
+    pub fn start(&self, flags: &[&str]) -> Member {
+        let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        Member::of_cluster(self.home.path(), self.cluster(), ["a", "data"], self.base, &flags)
+    }
+
+    /// Compares tenants, usage, settings, tokens and every record. Reactivates the tenants that refuse reads.
+    pub fn assert_served(&self, member: &mut Member) {
+        eventually("readiness", || {
+            member.assert_running();
+            is_ready(self.port(1)).then_some(())
+        });
+        let settings: SettingsStatus = serde_json::from_value(self.admin("GET", "settings", None)).unwrap();
+        assert_eq!(settings, serde_json::from_value(self.expected["settings"].clone()).unwrap());
+        for (name, token) in self.expected["tokens"].as_object().unwrap() {
+            let response = self.get(name, "usage");
+            assert_eq!(response.status, token["status"], "{name}: {}", response.text());
+        }
+        let expected = self.expected["tenants"].as_array().unwrap();
+        assert_eq!(self.admin("GET", "tenants", None).as_array().unwrap().len(), expected.len());
+        for tenant in expected {
+            self.assert_tenant(tenant);
+        }
+    }
+
+    fn assert_tenant(&self, json: &Value) {
+        let mut expected: TenantStatus = serde_json::from_value(json.clone()).unwrap();
+        if json["config"]["limits"].get("rateLimit").is_none() {
+            expected.config.limits.rate_limit = RateLimit::HIGHEST;
+        }
+        let (name, path) = (expected.name.clone(), format!("tenants/{}", expected.name));
+        // No TTL is longer than ten years. After that, the record must be absent.
+        let records = self.expected["records"][&name].as_array().unwrap();
+        let live: Vec<&Value> = records.iter().filter(|record| !has_expired(&record["envelope"])).collect();
+        let tenant = eventually(&format!("the sweep of {name}"), || {
+            let tenant: TenantStatus = serde_json::from_value(self.admin("GET", &path, None)).unwrap();
+            (tenant.usage.storage <= expected.usage.storage).then_some(tenant)
+        });
+        if live.len() < records.len() {
+            expected.usage = tenant.usage;
+        }
+        assert_eq!(tenant, expected);
+
+        let mut config = tenant.config;
+        if tenant.state == TenantState::Released || config.limits.access == Access::Suspended {
+            config.limits.access = Access::ReadWrite;
+            self.admin("PUT", &path, Some(&serde_json::to_value(config).unwrap()));
+        }
+        let page = self.get(&name, "keys?limit=1000").json();
+        let items = page["items"].as_array().unwrap_or_else(|| panic!("{name}: {page}"));
+        assert_eq!(items.len(), live.len(), "{name}: {page}");
+        for (item, record) in items.iter().zip(live) {
+            for (field, value) in record["envelope"].as_object().unwrap() {
+                assert_eq!(&item[field], value, "{name}: `{field}` of {item}");
+            }
+            let key = item["key"].as_str().unwrap();
+            let response = self.get(&name, &format!("keys/{}", utf8_percent_encode(key, NON_ALPHANUMERIC)));
+            assert_eq!(response.header("content-type"), record["contentType"].as_str(), "{name}: {key}");
+            assert_eq!(sha256(&response.body), record["sha256"], "{name}: {key}");
+        }
+    }
+
+    pub fn tenant(&self, name: &str) -> Tenant {
+        Tenant {
+            name: name.to_owned(),
+            token: self.expected["tokens"][name]["token"].as_str().unwrap().to_owned(),
+        }
+    }
+
+    /// Offset 0 is the data port, 1 the health port, 3 the admin port, 4 the peer port.
+    pub fn port(&self, offset: u16) -> SocketAddr {
+        ([127, 0, 0, 1], self.base + offset).into()
+    }
+
+    fn cluster(&self) -> &str {
+        self.expected["cluster"].as_str().unwrap()
+    }
+
+    fn get(&self, tenant: &str, path: &str) -> http::Answer {
+        self.tenant(tenant).ask(self.port(0), "GET", path, &[], b"").unwrap()
+    }
+
+    fn admin(&self, method: &str, path: &str, body: Option<&Value>) -> Value {
+        let tls = http::tls(&self.home.path().join("certs"), "operator", self.cluster());
+        let response = http::administer(self.port(3), &tls, method, &format!("/admin/{path}"), body).unwrap();
+        assert_eq!(response.status, 200, "{method} {path}: {}", response.text());
+        response.json()
+    }
+}
+
+fn has_expired(envelope: &Value) -> bool {
+    let expiry = envelope["expires_at"]
+        .as_str()
+        .map(|text| OffsetDateTime::parse(text, &Rfc3339).unwrap());
+    expiry.is_some_and(|expiry| expiry <= SystemTime::now())
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
+    digest.as_ref().iter().fold(String::new(), |mut text, byte| {
+        write!(text, "{byte:02x}").unwrap();
+        text
+    })
+}
+
+#[test]
+fn the_data_of_every_release_is_served_unchanged_and_takes_writes() {
+    let releases = fs::read_to_string(compat().join("releases")).unwrap();
+    let releases = releases.lines().filter(|line| !line.starts_with('#'));
+    let versions: Vec<&str> = releases.filter_map(|line| line.split_whitespace().next()).collect();
+    assert!(versions.len() >= 2, "{versions:?}");
+    for version in versions {
+        println!("release {version}");
+        let stored = Stored::of(version);
+        let mut member = stored.start(&[]);
+        stored.assert_served(&mut member);
+
+        let (tenant, data) = (stored.tenant("kinds"), stored.port(0));
+        let largest = vec![7; 8 << 20];
+        assert_eq!(tenant.ask(data, "PUT", "keys/new", &[], &largest).unwrap().status, 201);
+        member.kill();
+        let member = stored.start(&[]);
+        eventually("readiness", || is_ready(stored.port(1)).then_some(()));
+        assert!(tenant.ask(data, "GET", "keys/new", &[], b"").unwrap().body == largest);
+        assert!(!member.errors().contains("migrating"), "{}", member.errors());
+    }
+}

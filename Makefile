@@ -197,7 +197,7 @@ test-mutations: ## breaks the code in each way of proof/mutations and expects th
 
 # Whatever else runs on the machine is in the figures. The cargo benches go first: they need the disk to themselves.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
-.PHONY: bench bench-beside bench-failover bench-rollouts
+.PHONY: bench bench-beside bench-migration bench-failover bench-rollouts
 bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point reads: tables, and target/bench.json
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
@@ -210,6 +210,10 @@ bench-beside: ## puts and gets of this program and of BEFORE=commit, in short tu
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
+bench-migration: ## time and peak memory of migrating a million records of release 0.1.0; RECORDS=n: others
+	[ -n "$${KVNODE_BIN:-}" ] || cargo build --locked --release -p kvfleet-node --bin kvnode
+	@old=$${KVFLEET_KVNODE_0_1_0:-$$(dev/before "$$(awk '$$1 == "0.1.0" {print $$2}' compat/releases)" release)} && \
+	  dev/cargo run kvbench migration --records $(or $(RECORDS),1000000) --directory $(BUILT) "$$old" "$${KVNODE_BIN:-$(BUILT)/release/kvnode}"
 bench-rollouts: ## the time to Ready, and 20 rolling restarts under load
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)

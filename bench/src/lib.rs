@@ -14,6 +14,7 @@ pub mod feeds;
 pub mod histogram;
 pub mod kvfleet;
 pub mod load;
+pub mod migration;
 pub mod neighbours;
 pub mod point;
 pub mod programs;

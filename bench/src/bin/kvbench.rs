@@ -16,7 +16,7 @@ use kvfleet_bench::{
     cluster::System,
     feeds,
     kvfleet::Tenant,
-    neighbours,
+    migration, neighbours,
     point::{self, Shape},
     programs::Programs,
     request::Operation,
@@ -65,6 +65,8 @@ enum Command {
     Beside(Beside),
     /// What feeds of changes cost (kvfleet).
     Feeds(Feeds),
+    /// Time and memory of the migration from release 0.1.0.
+    Migration(migration::Plan),
     /// Everything, as `make bench`.
     All(All),
     /// The handler that is the ceiling of reads.
@@ -177,6 +179,7 @@ fn main() -> Result<()> {
             println!("{}", feeds::run(&wanted.programs, &wanted.plan)?);
             Ok(())
         }
+        Command::Migration(plan) => migration::run(&plan),
         Command::All(all) => everything(&all),
         Command::ServeBare { port } => bare::serve(port),
     }

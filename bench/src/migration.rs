@@ -1,0 +1,123 @@
+//! `make bench-migration`: time and peak memory of the start-up migration from release 0.1.0, on one member that was killed.
+
+use std::{
+    fs,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_local_cluster::{group::Group, ports, process::Process};
+
+use super::{
+    cluster::{Directory, ask, await_answer},
+    load::{self, Load, Until},
+    request::{Operation, Template, Tenant, VALUE},
+};
+
+const TARGET_TIME: Duration = Duration::from_secs(60);
+const TARGET_MEBIBYTES: u64 = 256;
+/// A migration that takes longer is not waited for.
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Arguments of the benchmark.
+#[derive(clap::Args)]
+pub struct Plan {
+    /// The `kvnode` of release 0.1.0.
+    old: PathBuf,
+    /// The `kvnode` that migrates.
+    new: PathBuf,
+    /// Records to migrate.
+    #[arg(long, default_value_t = 1_000_000)]
+    records: usize,
+    /// A folder on the disk under test.
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    directory: PathBuf,
+}
+
+/// Fills a member of 0.1.0, kills it, and measures the start of the new program. Prints the result.
+///
+/// # Errors
+/// When a record is missing afterwards, or the target is missed.
+pub fn run(plan: &Plan) -> Result<()> {
+    let directory = Directory::new(&plan.directory, "migration")?;
+    let root = directory.path();
+    let group = Group::new(&plan.old, root, "- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")?;
+    let port = ports::free(5, 0)?;
+    let start = |program: &Path, log: &str| {
+        let mut command = Command::new(program);
+        command.args(group.arguments("a", &root.join("a"), &format!("a=127.0.0.1:{}", port + 4)));
+        for (port, listener) in (port..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
+            command.arg(format!("--{listener}=127.0.0.1:{port}"));
+        }
+        Process::start(&mut command, &root.join(log))
+    };
+
+    let mut old = [start(&plan.old, "old.log")?];
+    let token = await_answer("0.1.0 writes a token", &mut old, || group.token("acme").ok())?;
+    let tenant = Tenant {
+        name: "acme",
+        token: &token,
+    };
+    let fill = Load {
+        address: (Ipv4Addr::LOCALHOST, port).into(),
+        template: Template::kvfleet(Operation::Puts, &tenant, plan.records),
+        connections: 64,
+        threads: 1,
+        until: Until::EachKey,
+    };
+    let (tally, (), ()) = load::run(&fill, || Ok(()))?;
+    ensure!(tally.errors.is_empty(), "0.1.0 refused writes: {:?}", tally.errors);
+    drop(old);
+
+    let begun = Instant::now();
+    let mut new = start(&plan.new, "new.log")?;
+    let log = || fs::read_to_string(root.join("new.log")).unwrap_or_default();
+    wait_for(&mut new, || log().contains("the data is migrated"))?;
+    let migrated = (begun.elapsed(), peak_mebibytes(&new)?);
+    let usage = format!("GET /api/v1/tenants/acme/usage HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
+    let mut body = String::new();
+    wait_for(&mut new, || {
+        body = String::from_utf8_lossy(&ask(port, usage.as_bytes()).unwrap_or_default()).into_owned();
+        !body.is_empty()
+    })?;
+    let serving = (begun.elapsed(), peak_mebibytes(&new)?);
+    ensure!(
+        body.contains(&format!("\"keys\":{{\"used\":{},", plan.records)),
+        "records are missing: {body}"
+    );
+
+    println!("{} records of {VALUE} bytes", plan.records);
+    println!("migrated after {:.1?}, peak RSS {} MiB", migrated.0, migrated.1);
+    println!("serving  after {:.1?}, peak RSS {} MiB", serving.0, serving.1);
+    ensure!(
+        serving.0 <= TARGET_TIME && serving.1 <= TARGET_MEBIBYTES,
+        "the target is {TARGET_TIME:?} and {TARGET_MEBIBYTES} MiB"
+    );
+    Ok(())
+}
+
+fn wait_for(process: &mut Process, mut condition: impl FnMut() -> bool) -> Result<()> {
+    let begun = Instant::now();
+    while !condition() {
+        let is_running = process.ended()?.is_none();
+        ensure!(
+            is_running && begun.elapsed() < TIMEOUT,
+            "the member did not start: {}",
+            process.last_words()
+        );
+        thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
+
+fn peak_mebibytes(process: &Process) -> Result<u64> {
+    let status = fs::read_to_string(format!("/proc/{}/status", process.id()))?;
+    let peak = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
+    Ok(peak.context("VmHWM")?.parse::<u64>()?.div_ceil(1024))
+}

@@ -180,3 +180,6 @@ extraVolumes: []
 extraVolumeMounts: []
 # More manifests, as objects or as text. They may use templates.
 extraObjects: []
+
+# The version that these defaults belong to. Do not set it: after `helm upgrade --reuse-values` it tells the chart which values are new.
+defaultsVersion: 0.3.0

@@ -138,7 +138,7 @@ pub struct KvClusterSpec {
     /// How many members each shard has: 1, 3, 5 or 7. Default 3.
     ///
     /// Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are
-    /// added and removed one at a time. The volumes of removed members are deleted, unless `storage.retention.whenScaled` is Retain.
+    /// added and removed one at a time. The volumes of removed members stay, unless `storage.retention.whenScaled` is Delete.
     #[serde(default = "three_replicas")]
     #[schemars(extend("x-kubernetes-validations" = replicas_rules()))]
     pub replicas: i32,

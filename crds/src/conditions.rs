@@ -94,6 +94,8 @@ impl Reason {
     pub const MEMBER_FENCED: Self = Self("MemberFenced");
     /// Degraded: a member did not come up on a new pod template, or the new image cannot read the data. No other member is restarted.
     pub const ROLLOUT_STUCK: Self = Self("RolloutStuck");
+    /// Degraded: the members run 0.1.0, and the spec has an image or a field that needs all of them to be stopped and upgraded first.
+    pub const STOP_REQUIRED: Self = Self("StopRequired");
     /// Degraded: a pod that there shall be cannot be made, scheduled or started, and the message says why.
     pub const POD_BLOCKED: Self = Self("PodBlocked");
     /// Progressing: volumes are being expanded.
@@ -183,6 +185,7 @@ const STALLING: &[Reason] = &[
     Reason::ROTATION_POSTPONED,
     Reason::SECRET_LOST,
     Reason::SECRET_NOT_OWNED,
+    Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
 ];
 /// The reasons of Ready that a person asked for: neither is work going on, nor has anything failed.

@@ -24,6 +24,7 @@ mod shard;
 mod shards;
 mod spelling;
 mod status;
+mod stop_all;
 mod validate;
 mod window;
 

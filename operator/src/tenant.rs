@@ -37,6 +37,7 @@ mod status;
 mod survey;
 mod token_events;
 mod turns;
+mod unsupported;
 mod validate;
 
 use std::{

@@ -145,7 +145,7 @@ pub struct Stuck {
 pub struct KnownImage {
     /// The image.
     pub image: String,
-    /// The highest feature level that it knows.
+    /// The highest feature level that it knows; 0 for release 0.1.0, which has none.
     pub highest_level: u32,
     /// The format version of its data directories.
     pub format: u32,

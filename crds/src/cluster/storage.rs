@@ -68,7 +68,7 @@ fn storage_rules() -> Rules {
         ),
         only_volumes(
             "retention",
-            "(self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')",
+            "self.retention.whenDeleted != 'Delete'",
             "storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out",
         ),
         only_volumes(
@@ -165,9 +165,9 @@ pub struct Retention {
     #[serde(default)]
     pub when_deleted: WhenDeleted,
 
-    /// What happens to the volume of a member that has left because `replicas` was lowered: Delete or Retain. Default Delete.
+    /// What happens to the volume of a member that has left because `replicas` was lowered: Retain or Delete. Default Retain.
     ///
-    /// It is deleted only after the member has left its group, and while all remaining members are caught up.
+    /// Delete removes it only after the member has left its group, and while all remaining members are caught up.
     #[serde(default)]
     pub when_scaled: WhenScaled,
 }
@@ -176,9 +176,9 @@ pub struct Retention {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WhenScaled {
     /// The volume stays, with data that gets out of date.
+    #[default]
     Retain,
     /// The volume goes.
-    #[default]
     Delete,
 }
 

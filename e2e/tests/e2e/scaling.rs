@@ -29,7 +29,6 @@ fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeM
 fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let namespace = Namespace::new("scaling")?;
     let (probe, acme) = probe::store(&namespace, "scaled", 3, "")?;
-    namespace.patch("kvcluster/scaled", r#"{"spec":{"storage":{"retention":{"whenScaled":"Retain"}}}}"#)?;
     let mut load = probe.load(&acme, "scaling", 8, probe::UNTIL_ENDED)?;
 
     let three = namespace.voters("scaled")?;

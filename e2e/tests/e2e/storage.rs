@@ -82,6 +82,7 @@ fn volumes_grow_without_a_restart() -> Result<()> {
     namespace.ready(CLUSTER)?;
     assert_eq!(namespace.field("pvc/data-disk-s0-2", ".status.capacity.storage")?, "100Mi");
     assert_ne!(namespace.field(CLUSTER, ".status.shards[0].members[0].storageRoom")?, "");
+    set_storage(&namespace, &json!({ "retention": { "whenScaled": "Delete" } }))?;
     namespace.kubectl(&["scale", CLUSTER, "--replicas=1"])?;
     await_field(&namespace, "pvc", ".items[*].metadata.name", "data-disk-s0-0")?;
     assert_eq!(namespace.pod_field("disk-s0-0", ".metadata.uid")?, pod);
@@ -133,7 +134,6 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
 fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
     let namespace = Namespace::new("stranded")?;
     namespace.apply(&manifest::cluster("disk", 1))?;
-    set_storage(&namespace, &json!({ "retention": { "whenScaled": "Retain" } }))?;
     namespace.ready(CLUSTER)?;
     let (size, modes) = (json!({ "storage": "256Mi" }), json!(["ReadWriteOnce"]));
     let term = json!({ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"] }] });

@@ -45,7 +45,11 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
         .or(bound)
         .or(runnable::check(&observed.cluster.spec).err())
         .or(check_tenancy(&observed.cluster.spec, &context.config).err())
-        .or(check_window(&observed.cluster.spec, observed.now).err());
+        .or(check_window(&observed.cluster.spec, observed.now).err())
+        .or(outcome
+            .validated
+            .as_ref()
+            .and_then(|validated| validated.check_held_back(observed).err()));
     outcome
 }
 

@@ -17,6 +17,7 @@ pub mod nodes;
 pub mod obstacles;
 pub mod pod_state;
 pub mod pods;
+pub mod release_0_1;
 pub mod restored;
 pub mod seen_set;
 pub mod set;

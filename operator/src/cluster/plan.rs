@@ -11,6 +11,7 @@ pub mod evidence;
 mod fixtures;
 pub mod group;
 pub mod membership;
+mod migration;
 pub mod rebuild;
 mod remake;
 pub mod restart;

@@ -53,6 +53,8 @@ pub struct World {
     pub term: u64,
     /// The group's feature level and the format of its data, which every member knows.
     pub versions: (u32, u32),
+    /// The images that are release 0.1.0.
+    pub images_of_0_1: BTreeSet<String>,
     pub settings: settings::Known,
     /// The uids of pods that stay as they are, and do not answer.
     pub down: BTreeSet<Option<String>>,
@@ -130,6 +132,7 @@ impl World {
             leader: None,
             term: 1,
             versions: (1, 1),
+            images_of_0_1: BTreeSet::new(),
             settings: None,
             down: BTreeSet::new(),
             cordoned: BTreeSet::new(),
@@ -180,6 +183,7 @@ impl World {
         if writes > decision.steps.len() {
             decision.observed.status = self.status.clone();
             let outcome = Outcome {
+                trouble: decision.validated.check_held_back(&decision.observed).err(),
                 validated: Some(decision.validated),
                 step: decision.steps.pop(),
                 unavailable_for: Duration::MAX,

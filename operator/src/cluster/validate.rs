@@ -17,7 +17,11 @@ use kvfleet_crds::{
 use kvfleet_units::{duration, quantity};
 
 use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size, volumes::Volumes};
-use super::{spelling::keep_in_use, window::Window};
+use super::{
+    spelling::keep_in_use,
+    stop_all::{self, HeldBack},
+    window::Window,
+};
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -56,6 +60,16 @@ pub struct Validated {
     pub operator_namespace: String,
     /// The rest. Quantities and durations keep the spelling of the running pods while their values are equal.
     pub spec: KvClusterSpec,
+    /// The parts of the stored spec that members of 0.1.0 cannot run, and that are left out above.
+    pub held_back: HeldBack,
+}
+
+impl Validated {
+    /// # Errors
+    /// That of [`stop_all::check`].
+    pub fn check_held_back(&self, observed: &Observed) -> Result<(), Error> {
+        stop_all::check(observed, &self.held_back, &self.image)
+    }
 }
 
 /// Resolves and checks.
@@ -71,7 +85,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     })?;
     let generation = cluster.metadata.generation.unwrap_or_default();
     let limits = &spec.limits;
-    let settings = Settings {
+    let mut settings = Settings {
         generation: u64::try_from(generation).unwrap_or_default(),
         log_level: spelling(&spec.logging.level),
         sweep_interval_ms: milliseconds("expiry.sweepInterval", spec.expiry.sweep_interval.as_str())?,
@@ -88,8 +102,13 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     // Parsed for the check alone: the members read the text.
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
-    let (image, image_pull_policy) = image(observed, config);
-    let running_spec = keep_in_use(observed, &image);
+    let (mut image, image_pull_policy) = image(observed, config);
+    let held_image = stop_all::kept_image(observed, &image).map(|kept| std::mem::replace(&mut image, kept));
+    let mut running_spec = keep_in_use(observed, &image);
+    let held_back = HeldBack {
+        image: held_image,
+        fields: stop_all::restrict(observed, &image, &mut running_spec, &mut settings),
+    };
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
         names: observed.names(),
@@ -107,6 +126,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         settings,
         operator_namespace: config.namespace.clone(),
         spec: running_spec,
+        held_back,
     })
 }
 

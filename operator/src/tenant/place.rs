@@ -26,6 +26,7 @@ use super::{
     route,
     shared::Shared,
     turns::Asked,
+    unsupported,
     validate::{Validated, with_limits},
 };
 use crate::{
@@ -37,6 +38,9 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The first and the longest pause between two looks.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(100));
+
+/// How often a configuration is offered again to members that cannot store it yet: no watch reports their upgrade.
+const UPGRADE_POLL: Duration = Duration::from_secs(15);
 
 /// What the log is to hold.
 struct Wanted {
@@ -114,8 +118,16 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
     }
     let tokens = rotation::wanted(tenant, stored, Timestamp::now());
     let rate_limit = validated.limits.rate_limit;
-    match settle(fetched.basis, &Wanted { validated, tokens }, members, stored).await {
-        Err(error) => Some(Outcome::stopped(error, tenant, names)),
+    let wanted = Wanted { validated, tokens };
+    match settle(fetched.basis, &wanted, members, stored).await {
+        Err(error) => match unsupported::rejection(&error, &wanted.validated.limits) {
+            Some(rejection) => {
+                let mut outcome = Box::pin(reject(fetched, cluster, rejection)).await?;
+                outcome.report.again.get_or_insert(UPGRADE_POLL);
+                Some(outcome)
+            }
+            None => Some(Outcome::stopped(error, tenant, names)),
+        },
         Ok(Placement::Refused(rejection)) => found(Acceptance::Rejected(rejection), None),
         Ok(Placement::Unsettled(why)) => found(Acceptance::Unknown(why), None),
         Ok(Placement::Placed {
@@ -125,7 +137,7 @@ pub async fn place(fetched: &Fetched<'_>, verdict: Result<Validated, Rejection>)
         }) => {
             let is_rotation_postponed = Tokens::of(&status) != tokens;
             // A group of 0.2.0 stores the default rate limit only from the feature level on that enforces it.
-            let again = (status.config.limits.rate_limit != rate_limit).then_some(super::RARELY);
+            let again = (status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_POLL);
             let mut outcome = Outcome::new(Acceptance::Accepted, Some(status), tenant, names);
             outcome.report.again = again;
             outcome.is_rotation_postponed = is_rotation_postponed;

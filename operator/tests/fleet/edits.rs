@@ -49,6 +49,7 @@ fn good(random: &mut Rng, kind: Kind, object: &Value) -> Change {
             ("/limits/scanItems", json!([1, 1000, null])),
             ("/resources/requests/memory", json!(["256Mi", "1Gi", null])),
             ("/storage/retention/whenDeleted", json!(["Retain", "Delete"])),
+            ("/storage/retention/whenScaled", json!(["Retain", "Delete"])),
             ("/tenancy/defaults/quota/keys", json!([10, 500, null])),
         ],
         _ => vec![

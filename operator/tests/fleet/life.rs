@@ -92,7 +92,10 @@ impl Workflow {
                 run.edit_cluster(json!({ "logging": { "level": "debug" } })).await
             }
             Workflow::ScaleOut => run.edit_cluster(json!({ "replicas": 5 })).await,
-            Workflow::ScaleIn => run.edit_cluster(json!({ "replicas": 3 })).await,
+            Workflow::ScaleIn => {
+                run.edit_cluster(json!({ "replicas": 3, "storage": { "retention": { "whenScaled": "Delete" } } }))
+                    .await
+            }
             Workflow::Rollout => {
                 run.edit_cluster(json!({ "image": { "tag": "1.0.1" }, "replication": { "maxBatch": 2048 } }))
                     .await

@@ -20,6 +20,7 @@ mod nodes;
 mod objects;
 mod perturbed;
 mod preview;
+mod release_0_1;
 mod resizing;
 mod restarts;
 mod rig;

@@ -109,6 +109,16 @@ impl Rest {
         } else {
             "application/json"
         };
+        self.send(method, path, media, body).await
+    }
+
+    /// A server-side apply under the operator's field manager.
+    pub async fn apply_as_operator(&self, path: &str, object: &Value) -> kube::Result<Value> {
+        let path = format!("{path}?fieldManager=kvfleet-operator&force=true");
+        self.send("PATCH", &path, "application/apply-patch+yaml", object).await
+    }
+
+    async fn send(&self, method: &str, path: &str, media: &str, body: &Value) -> kube::Result<Value> {
         let request = Request::builder().method(method).uri(path).header("content-type", media);
         let body = if body.is_null() {
             Vec::new()

@@ -56,7 +56,8 @@ async fn old_claims_get_no_pods() -> Result<()> {
     let run = Run::serving(&fleet, 0).await?;
     run.edit_cluster(json!({ "replicas": 5 })).await?;
     record_lists(&run).await?;
-    run.edit_cluster(json!({ "replicas": 3 })).await?;
+    run.edit_cluster(json!({ "replicas": 3, "storage": { "retention": { "whenScaled": "Delete" } } }))
+        .await?;
     run.until(&converged).await?;
     fleet.operator.kill();
     run.give_up(POD);

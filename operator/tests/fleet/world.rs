@@ -5,6 +5,7 @@ mod admin_port;
 pub mod certificates;
 pub mod group;
 mod kubelet;
+mod release_0_1;
 pub mod site;
 mod storage;
 pub mod truth;

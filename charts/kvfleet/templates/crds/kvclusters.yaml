@@ -1493,7 +1493,7 @@ spec:
                 description: |-
                   How many members each shard has: 1, 3, 5 or 7. Default 3.
 
-                  Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are added and removed one at a time. The volumes of removed members are deleted, unless `storage.retention.whenScaled` is Retain.
+                  Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are added and removed one at a time. The volumes of removed members stay, unless `storage.retention.whenScaled` is Delete.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -1778,7 +1778,7 @@ spec:
                   retention:
                     default:
                       whenDeleted: Retain
-                      whenScaled: Delete
+                      whenScaled: Retain
                     description: What becomes of the volumes.
                     properties:
                       whenDeleted:
@@ -1792,11 +1792,11 @@ spec:
                         - Delete
                         type: string
                       whenScaled:
-                        default: Delete
+                        default: Retain
                         description: |-
-                          What happens to the volume of a member that has left because `replicas` was lowered: Delete or Retain. Default Delete.
+                          What happens to the volume of a member that has left because `replicas` was lowered: Retain or Delete. Default Retain.
 
-                          It is deleted only after the member has left its group, and while all remaining members are caught up.
+                          Delete removes it only after the member has left its group, and while all remaining members are caught up.
                         enum:
                         - Retain
                         - Delete
@@ -1830,7 +1830,7 @@ spec:
                   rule: self.engine != 'memory' || !has(self.storageClassName)
                 - fieldPath: .retention
                   message: 'storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out'
-                  rule: self.engine != 'memory' || (self.retention.whenDeleted != 'Delete' && self.retention.whenScaled != 'Retain')
+                  rule: self.engine != 'memory' || self.retention.whenDeleted != 'Delete'
                 - fieldPath: .size
                   message: 'storage.size must be at least 1Gi with storage.engine memory: the log, the journal and the reserve take about 300Mi of it'
                   rule: self.engine != 'memory' || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0
@@ -2548,7 +2548,7 @@ spec:
                                 minimum: 0
                                 type: integer
                               highestLevel:
-                                description: The highest feature level that it knows.
+                                description: The highest feature level that it knows; 0 for release 0.1.0, which has none.
                                 format: int64
                                 minimum: 0
                                 type: integer

@@ -23,8 +23,8 @@ use crate::cluster::{
     validate::Validated,
 };
 
-/// A member that replays a long log is given ten minutes before it is restarted.
-const STARTUP_SECONDS: i32 = 600;
+/// A member that replays a long log or migrates its data is given an hour before it is restarted.
+const STARTUP_SECONDS: i32 = 3_600;
 pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec {
     let spec = &validated.spec;
     let mut labels = spec.pod_labels.clone();

@@ -10,7 +10,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
-use super::{Member, Observed, Surroundings, claims, claims_to_come, earlier_id, members::ask, nodes, pods::see, seen_set, set};
+use super::{
+    Member, Observed, Surroundings, claims, claims_to_come, earlier_id, members::ask, nodes, pods::see, release_0_1, seen_set, set,
+};
 use crate::{
     cluster::{
         notes::Notes,
@@ -87,6 +89,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, notes: &mut Note
         now: Timestamp::now(),
         restarting: None,
     };
+    release_0_1::translate(&mut observed);
     if formation == Formation::Pending {
         set::take_in_those_named(&mut observed, &names);
     }

@@ -3,7 +3,7 @@
 //! In: the set, read once for each generation of it. Out: [`SeenSet`]. Absent: what it should be.
 
 use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
-use kube::Api;
+use kube::{Api, ResourceExt};
 use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
 
 use super::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image};
@@ -14,6 +14,8 @@ use crate::{
 
 /// The annotation that `kubectl rollout restart` puts into a pod template.
 pub const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Only the operator of 0.1.0 wrote it.
+const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
 
 #[derive(Clone, Debug, Default)]
 pub struct SeenSet {
@@ -33,6 +35,8 @@ pub struct SeenSet {
     pub image: Option<String>,
     /// The value of [`ANNOTATION_AMOUNTS`] in its pod template.
     pub amounts: Option<String>,
+    /// The image in its own annotations, while the operator of 0.1.0 is the last that applied it.
+    pub applied_by_0_1: Option<String>,
 }
 
 impl SeenSet {
@@ -50,6 +54,7 @@ impl SeenSet {
         let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
         // In a template of an earlier operator the request may be months old, and an upgrade must restart nothing.
         let is_requested = annotation(ANNOTATION_IMAGE).is_some() && edits.iter().any(|fields| fields.pointer(&restart).is_some());
+        let own = set.annotations();
         SeenSet {
             uid: set.metadata.uid.clone(),
             generation: set.metadata.generation,
@@ -64,6 +69,7 @@ impl SeenSet {
             spec_hash: annotation(ANNOTATION_SPEC_HASH),
             image: annotation(ANNOTATION_IMAGE).or_else(|| container_image(spec?.template.spec.as_ref()?)),
             amounts: annotation(ANNOTATION_AMOUNTS),
+            applied_by_0_1: own.get(ANNOTATION_IMAGE).filter(|_| own.contains_key(ANNOTATION_MEMBERS)).cloned(),
         }
     }
 }

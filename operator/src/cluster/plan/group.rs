@@ -8,6 +8,8 @@ use crate::cluster::observe::{Observed, members::primary, set::ordinal};
 
 /// A member that the leader has not heard for this long, milliseconds, is not counted on.
 const SILENT_MS: u64 = 2_000;
+/// A leader of 0.1.0 reports only the lag, and lets a member vote that lacks at most this many entries.
+const CAUGHT_UP_IN_0_1: u64 = 1_000;
 
 /// A group as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,13 +50,17 @@ impl Group {
         let (leader, _) = primary(observed)?;
         let report = leader.report.as_ref()?;
         let names = observed.names();
+        let is_heard = |member: &MemberStanding| member.id == report.id || member.heard_ms.is_some_and(|age| age <= SILENT_MS);
         let member = |member: &MemberStanding| GroupMember {
             id: member.id,
             pod: member.name.clone(),
             ordinal: ordinal(&names, &member.name),
             voter: member.voter,
-            caught_up: member.caught_up,
-            heard: member.id == report.id || member.heard_ms.is_some_and(|age| age <= SILENT_MS),
+            caught_up: match report.predates_feature_levels() {
+                true => is_heard(member) && member.lag.is_some_and(|lag| lag <= CAUGHT_UP_IN_0_1),
+                false => member.caught_up,
+            },
+            heard: is_heard(member),
         };
         Some(Group {
             members: report.members.iter().map(member).collect(),

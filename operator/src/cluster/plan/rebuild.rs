@@ -96,7 +96,7 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Act {
         match (taking_part(member), member.report.as_ref().map(|report| report.state)) {
             (Some(report), _) if report.last_log_term.is_some() => candidates.push((pod, report)),
             (Some(report), _) if report.last_log_index.is_some() => {
-                return refuse("runs a program that cannot rebuild (set a newer spec.image and delete the pod)");
+                return refuse("runs kvnode 0.1.0, which cannot rebuild (hibernate the cluster, set a newer spec.image, and wake it)");
             }
             (Some(_), _) | (_, Some(MemberState::Blank)) => return refuse("holds no data"),
             (_, Some(MemberState::Quarantined)) => return refuse("is quarantined"),

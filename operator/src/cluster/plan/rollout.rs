@@ -7,12 +7,13 @@
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
 
-use super::group::Group;
+use super::{group::Group, migration};
 use crate::cluster::observe::{
     Member, Observed, SeenPod,
     obstacles::Obstacle,
     pod_state::PodState,
     pods::{is_outdated, template_image},
+    release_0_1,
     volumes::Volumes,
 };
 use crate::cluster::shard::shard;
@@ -52,6 +53,9 @@ pub fn stuck_message(observed: &Observed) -> Option<String> {
 
 /// Why no restart may begin, for people.
 pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
+    if !release_0_1::migrated_too_early(observed).is_empty() {
+        return Some("no member is restarted while some run kvnode 0.1.0 and others a newer version".to_owned());
+    }
     if needs_fix(observed, hash) {
         return stuck_message(observed);
     }
@@ -117,6 +121,8 @@ pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -
     let hash = wanted.hash.as_str();
     let is_up = |member: &Member| made_from(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
     rollout.restarting = rollout.restarting.take().and_then(|restarting| follow(observed, restarting, hash));
+    migration::advance(observed, wanted, &mut rollout);
+    rollout.images.drain(..rollout.images.len().saturating_sub(KNOWN_IMAGES));
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
         note_image(observed, &wanted.image, &mut rollout.images);
         (rollout.last_good, rollout.stuck) = (Some(wanted.clone()), None);
@@ -140,7 +146,7 @@ pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -
     }
     rollout.stuck = standing.cloned().or_else(|| {
         let refused = refusal(observed, &rollout.images, &wanted.image).map(|cause| (None, cause));
-        let (pod, cause) = refused.or_else(|| failure(observed, &rollout, hash, obstacles))?;
+        let (pod, cause) = refused.or_else(|| failure(observed, &rollout, wanted, obstacles))?;
         Some(Stuck {
             generation: observed.cluster.metadata.generation?,
             hash: hash.to_owned(),
@@ -186,7 +192,9 @@ fn follow(observed: &Observed, restarting: Restarting, hash: &str) -> Option<Res
 }
 
 /// The first pod that does not come up on the wanted template, and why.
-fn failure(observed: &Observed, rollout: &Rollout, hash: &str, obstacles: &[Obstacle]) -> Option<(Option<String>, String)> {
+fn failure(observed: &Observed, rollout: &Rollout, wanted: &Template, obstacles: &[Obstacle]) -> Option<(Option<String>, String)> {
+    let hash = wanted.hash.as_str();
+    let may_migrate = migration::is_pending(observed, &rollout.images, &wanted.image);
     let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
     let group = Group::of(observed);
     // A pod whose volume is lost comes up on no template.
@@ -223,6 +231,7 @@ fn failure(observed: &Observed, rollout: &Rollout, hash: &str, obstacles: &[Obst
             });
             match &pod.state {
                 PodState::Blocked(why) if age >= BLOCKED_SECONDS => why.clone(),
+                PodState::Running if may_migrate => return None,
                 _ if pod.never_ready && is_cut_off && age >= START_SECONDS => {
                     format!("it has not joined the group within {START_SECONDS} s: see its events and its log")
                 }
@@ -251,6 +260,9 @@ fn note_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) {
 /// Why an image that ran here before cannot any more. Of any other nothing is known: it is tried on one member, which ends before it
 /// touches data that it cannot read.
 fn refusal(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
+    if release_0_1::is_image(observed, image) {
+        return migration::refusal(images, image);
+    }
     let known = images.iter().find(|known| known.image == image)?;
     let reports = || {
         observed

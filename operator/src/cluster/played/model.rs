@@ -5,11 +5,13 @@
 //! all pods and the operator trust each other, and each rotation ends.
 
 mod certificates;
+mod release_0_1;
 mod rollouts;
 
 use fastrand::Rng;
 use kvfleet_crds::{
     KvClusterSpec,
+    cluster::WhenScaled,
     conditions::{ConditionType, find},
 };
 use serde_json::{from_value, json};
@@ -62,6 +64,7 @@ impl World {
         self.carry_out(decision, writes);
         before.judge(self, &steps);
         self.tick();
+        before.judge_releases(self);
         steps
     }
 
@@ -210,6 +213,8 @@ fn grow(spec: &mut KvClusterSpec) {
 fn walk(seed: u64) {
     let mut dice = Rng::with_seed(seed);
     let mut world = World::applied(&format!("{{replicas: {}, storage: {{size: 1Gi}}}}", [1, 3, 3, 5][dice.usize(..4)]));
+    let when_scaled = [WhenScaled::Delete, WhenScaled::Retain][seed as usize % 2];
+    Arc::make_mut(&mut world.cluster).spec.storage.retention.when_scaled = when_scaled;
     let mut most_pods = None;
     // Real signatures cost more than all the rest.
     let mut certificates = seed.is_multiple_of(5).then(Certificates::new);
@@ -244,7 +249,11 @@ fn walk(seed: u64) {
     );
     // A set that was scaled up and down by hand between two looks has made claims that the operator knows nothing of. They stay.
     most_pods = most_pods.max(world.status.shards[0].pods).max(world.status.shards[0].most_pods);
-    world.claims.retain(|ordinal, _| Some(*ordinal) < most_pods);
+    let judged = match when_scaled {
+        WhenScaled::Delete => most_pods,
+        WhenScaled::Retain => world.status.shards[0].pods,
+    };
+    world.claims.retain(|ordinal, _| Some(*ordinal) < judged);
     let (spec, state) = (&world.cluster.spec, world.summary());
     let replicas = spec.replicas as usize;
     assert!(world.told().starts_with("Ready"), "{state}");

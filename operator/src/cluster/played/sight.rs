@@ -6,7 +6,7 @@ use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberStanding
 use kvfleet_crds::cluster::Formation;
 
 use super::{Seat, World};
-use crate::cluster::observe::{Claim, Member, Observed, Surroundings, missing_nodes::GONE_AFTER, set};
+use crate::cluster::observe::{Claim, Member, Observed, Surroundings, missing_nodes::GONE_AFTER, release_0_1, set};
 
 impl World {
     pub(super) fn observe(&self) -> Observed {
@@ -42,6 +42,7 @@ impl World {
             unread: None,
             restarting: None,
         };
+        release_0_1::translate(&mut observed);
         if observed.formation() == Formation::Pending {
             set::take_in_those_named(&mut observed, &self.names);
         }
@@ -79,15 +80,20 @@ impl World {
             true => Role::Follower,
             false => Role::Learner,
         };
+        let image = self
+            .pods
+            .get(&ordinal)
+            .and_then(|pod| pod.image.as_ref().or(pod.container_image.as_ref()));
+        let has_levels = image.is_none_or(|image| !self.images_of_0_1.contains(image));
         let standing = |seat: &Seat| MemberStanding {
             id: seat.id,
             name: self.pod_name(seat.ordinal),
             peer: String::new(),
             voter: seat.voter,
             role: role(seat),
-            lag: None,
+            lag: Some(if self.is_caught_up(seat) { 0 } else { u64::MAX }),
             lag_bytes: None,
-            caught_up: self.is_caught_up(seat),
+            caught_up: has_levels && self.is_caught_up(seat),
             clock_skew_ms: None,
             heard_ms: self.is_live(seat).then_some(0),
         };
@@ -107,7 +113,7 @@ impl World {
             reason: None,
             role: seat.map(role),
             ready: seat.is_some_and(|seat| seat.voter) && self.leader.is_some() && !disk.fenced,
-            fenced: (!disk.quarantined).then_some(disk.fenced),
+            fenced: (has_levels && !disk.quarantined).then_some(disk.fenced),
             term: seat.map_or(0, |_| self.term),
             leader: seat.and(self.leader).map(|leader| MemberAddress {
                 id: leader.id,
@@ -122,9 +128,12 @@ impl World {
             applied_revision: 1,
             members: seat.iter().flat_map(|_| &self.group).map(standing).collect(),
             change: None,
-            level: seat.map(|_| level),
+            level: seat.filter(|_| has_levels).map(|_| level),
             level_held_by: Vec::new(),
-            supported_levels: LevelRange { lowest: 1, highest: level },
+            supported_levels: match has_levels {
+                true => LevelRange { lowest: 1, highest: level },
+                false => LevelRange { lowest: 0, highest: 0 },
+            },
             storage_used: 0,
             disk: None,
             tenants: 0,

@@ -15,7 +15,7 @@ use kvfleet_crds::{
 
 use crate::{
     cluster::{
-        observe::{claims::is_formed, pods::see},
+        observe::{claims::is_formed, pods::see, release_0_1},
         played::{Seat, Set, World},
         shard::{MOST_PODS, shard},
     },
@@ -61,6 +61,12 @@ fn seat_members(world: &mut World) {
         .and_then(|rollout| rollout.images.last())
         .map(|known| known.format);
     world.versions = (status.level.unwrap_or(1), format.unwrap_or(1));
+    let known = status.rollout.iter().flat_map(|rollout| &rollout.images);
+    let old = known
+        .filter(|known| known.highest_level == release_0_1::LEVEL)
+        .map(|known| &known.image);
+    let copy = world.cluster.annotations().get(release_0_1::ANNOTATION_COPY);
+    world.images_of_0_1 = old.chain(copy).cloned().collect();
     for ordinal in 0..MOST_PODS {
         let name = world.pod_name(ordinal);
         let member = status.members.iter().find(|member| member.pod == name);

@@ -28,7 +28,8 @@ pub(super) fn tell(mut world: World, config: &Config) -> Result<Vec<String>, Err
     let (mut lines, mut awaited, mut idle) = (Vec::new(), None, 0);
     for _ in 0..LOOKS {
         let decision = world.decide(config)?;
-        (awaited, idle) = (None, idle + 1);
+        let held_back = decision.validated.check_held_back(&decision.observed).err();
+        (awaited, idle) = (held_back.map(|why| format!("stops here: {why}")), idle + 1);
         for step in &decision.steps {
             match line(step, &decision) {
                 Line::Does(what) => {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{
     certificates::file,
     group::{Group, Member},
+    release_0_1,
     site::{Process, Site},
 };
 use crate::objects::Json;
@@ -22,7 +23,13 @@ fn refuse(code: Code, detail: &str) -> Answer {
 pub fn call(site: &mut Site, process: &Process, head: &Parts, body: &Value) -> Answer {
     let path: Vec<&str> = head.uri.path().split('/').skip(2).collect();
     let route = (head.method.as_str(), path.as_slice());
+    if release_0_1::runs_in(process)
+        && let Some(field) = release_0_1::unknown_field(route, body)
+    {
+        return refuse(Code::InvalidBody, &format!("unknown field `{field}`"));
+    }
     match route {
+        ("GET", ["members"]) if release_0_1::runs_in(process) => return Ok(release_0_1::report(&report(site, process))),
         ("GET", ["members"]) => return Ok(report(site, process)),
         ("POST", ["membership", "initialize"]) => return initialize(site, process, body),
         ("POST", ["membership", "rebuild"]) => return rebuild(site, process, body),

@@ -1,6 +1,7 @@
 //! Scheduler and kubelet of one pod. It starts when all that it mounts is there.
 //!
-//! The image tag `missing` cannot be pulled, the tag `crashing` ends at every start, and no Node has the label `nowhere`.
+//! The image tag `missing` cannot be pulled, the tag `crashing` ends at every start, and no Node has the label `nowhere`. A tag that
+//! starts with `0.1.0` behaves like that release.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 

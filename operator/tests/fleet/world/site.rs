@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::group::Group;
+use super::{group::Group, release_0_1};
 use crate::objects::{CLAIM, CLUSTER, Json, Kind, POD, SECRET};
 
 /// The name of every KvCluster.
@@ -47,6 +47,8 @@ pub struct Site {
     pub said_ready: HashSet<(String, u64)>,
     /// Whether the members are a program from before the overlap of credentials.
     pub knows_no_overlap: bool,
+    /// The volumes that a program after 0.1.0 has opened.
+    pub migrated: HashSet<String>,
     pub violations: BTreeSet<String>,
 }
 
@@ -94,6 +96,7 @@ impl Site {
 
     pub fn start(&mut self, pod: &str, process: Process) {
         self.volumes.entry(process.volume.clone()).or_insert_with(|| fastrand::u64(1..));
+        release_0_1::judge_start(self, &process);
         self.processes.insert(pod.to_owned(), process);
         self.starts += 1;
         self.advance();

@@ -52,13 +52,18 @@ pub fn tenant_in_force(site: &Site, tenant: &Value) -> Result<()> {
         stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),
         "the members do not serve {name}"
     );
+    // Members of 0.1.0 do not evict, and store no such limit.
+    let mut limits = stored["config"]["limits"].clone();
+    if limits["eviction"].is_null() {
+        limits["eviction"] = "Reject".into();
+    }
     for (field, limit) in [
         ("/quota/keys", "quotaKeys"),
         ("/limits/maxKeyLength", "maxKeyLength"),
         ("/access", "access"),
         ("/eviction", "eviction"),
     ] {
-        same(spec.at(field), &stored["config"]["limits"][limit], limit)?;
+        same(spec.at(field), &limits[limit], limit)?;
     }
     Ok(())
 }

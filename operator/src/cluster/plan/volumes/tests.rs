@@ -279,7 +279,7 @@ fn a_pod_without_a_node_goes_by_force_only_where_nothing_rests_on_it() {
 #[test]
 fn a_claim_is_retired_after_its_member_and_its_pod_while_all_others_are_well() {
     let mut seen = well(3);
-    seen.volumes.surplus = vec![volume(3)];
+    (seen.volumes.surplus, seen.volumes.when_scaled) = (vec![volume(3)], WhenScaled::Delete);
     assert!(matches!(act(&seen), Some(Act::DeleteRetired { claim, .. }) if claim == "c3"));
     let hindrances: [fn(&mut Evidence); 7] = [
         |seen| seen.volumes.surplus[0].is_leftover = true,

@@ -167,7 +167,7 @@ fn pods_that_have_no_vote_yet_are_not_taken_back_early() {
 
 #[test]
 fn claims_of_a_scale_down_before_formation_are_deleted() {
-    let mut world = World::applied("{replicas: 5, image: {tag: blocked}, storage: {size: 1Gi}}");
+    let mut world = World::applied("{replicas: 5, image: {tag: blocked}, storage: {size: 1Gi, retention: {whenScaled: Delete}}}");
     world.run(5);
     assert_eq!(world.claims.len(), 5);
     world.edit(|spec| spec.replicas = 3);
@@ -177,9 +177,19 @@ fn claims_of_a_scale_down_before_formation_are_deleted() {
 }
 
 #[test]
-fn only_claims_that_this_operator_scaled_away_are_deleted() {
-    use kvfleet_crds::cluster::WhenScaled;
+fn claims_stay_by_default_and_their_members_return_as_new_ones() {
+    let mut world = World::running(5);
+    let left = world.disks[&4].id;
+    world.edit(|spec| spec.replicas = 3);
+    world.settle();
+    assert_eq!((world.pods.len(), world.claims.len()), (3, 5));
+    world.edit(|spec| spec.replicas = 5);
+    world.settle();
+    assert_eq!(world.voters().filter(|seat| seat.id != left).count(), 5);
+}
 
+#[test]
+fn only_claims_that_this_operator_scaled_away_are_deleted() {
     let mut world = World::running(5);
     world.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (3, WhenScaled::Retain));
     world.settle();

@@ -1,0 +1,60 @@
+//! Keeps the rollout record true across the migration from 0.1.0, so that no fallback returns migrated members to it (docs/adr/0048).
+
+use kvfleet_crds::cluster::{KnownImage, Rollout, Template};
+
+use crate::cluster::observe::{
+    Observed,
+    release_0_1::{self, LEVEL},
+};
+
+/// Records images as soon as one member reports, not only when all are ready: a cluster may be hibernated while it is degraded.
+pub(super) fn advance(observed: &Observed, wanted: &Template, rollout: &mut Rollout) {
+    let images = &mut rollout.images;
+    let old = release_0_1::reported(observed).filter(|(_, report)| report.predates_feature_levels());
+    for image in old.map(|(image, _)| image).chain(release_0_1::inherited_image(observed)) {
+        if !images.iter().any(|known| known.image == image) {
+            images.push(KnownImage {
+                image: image.to_owned(),
+                highest_level: LEVEL,
+                format: 1,
+            });
+        }
+    }
+    if !images.iter().any(|known| known.highest_level == LEVEL) {
+        return;
+    }
+    let newer = || release_0_1::reported(observed).filter(|(_, report)| !report.predates_feature_levels());
+    if let Some((image, report)) = newer().next()
+        && images.last().is_some_and(|last| last.highest_level == LEVEL)
+    {
+        images.retain(|known| known.image != image);
+        images.push(KnownImage {
+            image: image.to_owned(),
+            highest_level: report.supported_levels.highest,
+            format: report.format,
+        });
+    }
+    if release_0_1::is_image(observed, &wanted.image) {
+        return;
+    }
+    // From here on any pod may have migrated its data, whether or not it has said so.
+    rollout.last_good.take_if(|good| release_0_1::is_image(observed, &good.image));
+    if newer().any(|(image, _)| image == wanted.image) {
+        rollout.last_good.get_or_insert_with(|| wanted.clone());
+    }
+}
+
+/// Why an image of 0.1.0 cannot run any more, if a newer one has run since.
+pub(super) fn refusal(images: &[KnownImage], image: &str) -> Option<String> {
+    let newer = images.last().filter(|last| last.highest_level > LEVEL && last.image != image)?;
+    Some(format!(
+        "the image {image} is not rolled out: it is kvnode 0.1.0, which cannot open the data that {} has migrated. Set spec.image to \
+             that version or a newer one",
+        newer.image
+    ))
+}
+
+/// Whether the pods of a newer image may still be migrating, which takes as long as their data needs.
+pub(super) fn is_pending(observed: &Observed, images: &[KnownImage], image: &str) -> bool {
+    images.last().is_some_and(|last| last.highest_level == LEVEL) && !release_0_1::is_image(observed, image)
+}

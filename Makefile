@@ -156,11 +156,13 @@ upgrade: ## the previous release and this version in one group, one round; the m
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(UPGRADE)
-test-upgrade-cluster: ## chart, operator and members from e2e/upgrade-from to this version and back, on kind, under load
+test-upgrade-cluster: ## chart, operator and members from each release to this version, on kind; RELEASES=0.1.0: from that one alone
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load probe
-	@dev/images/build before
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-operator:before localhost/kvfleet-node:before
-	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture
+	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' compat/releases)); do \
+	  dev/images/build release "$$release"; \
+	  KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-{operator,node}:"$$release"; \
+	  KVFLEET_BARS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
+	done
 test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade`; ROUNDS=n SECONDS=n: others
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
@@ -267,6 +269,7 @@ verify: ## format, lints, import rules, docs, generated files, packages, chart, 
 	dev/messages --check
 	! gofmt -l dev/cluster/tools/coredns | grep .
 	go run github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
+	dev/release/chart-defaults --check
 	$(HELM) helm lint --quiet --strict charts/kvfleet
 	$(LINT) promtool check rules charts/kvfleet/monitoring/alerts.yaml
 	$(LINT) promtool test rules dev/lint/alerts_test.yaml
@@ -281,6 +284,7 @@ verify: ## format, lints, import rules, docs, generated files, packages, chart, 
 	dev/cargo run crdgen --check
 fix: ## format, apply lint fixes, write generated files
 	dev/cargo run crdgen --write
+	dev/release/chart-defaults --write
 	dev/cargo clippy --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 	dev/messages --write

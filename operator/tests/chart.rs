@@ -4,6 +4,8 @@
 
 #[path = "support/place.rs"]
 mod place;
+#[path = "chart/releases.rs"]
+mod releases;
 
 use std::{process::Command, time::Duration};
 
@@ -40,13 +42,33 @@ fn helm(namespace: &str, arguments: &[&str]) -> Result<String> {
 }
 
 fn render(values: &[&str]) -> Result<Vec<DynamicObject>> {
-    let text = helm("release", &[&["template", "rendered", CHART], values].concat())?;
-    let documents = serde_yaml::Deserializer::from_str(&text).map(Option::<DynamicObject>::deserialize);
+    objects(&helm("release", &[&["template", "rendered", CHART], values].concat())?)
+}
+
+fn objects(manifest: &str) -> Result<Vec<DynamicObject>> {
+    let documents = serde_yaml::Deserializer::from_str(manifest).map(Option::<DynamicObject>::deserialize);
     Ok(documents.filter_map(Result::transpose).collect::<Result<_, _>>()?)
 }
 
 fn kind(object: &DynamicObject) -> &str {
     &object.types.as_ref().unwrap().kind
+}
+
+/// Has the API server check an object of the chart. It does not know those of the Prometheus Operator.
+async fn dry_run(place: &Place, object: &DynamicObject) -> Result<()> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(object.types.as_ref().unwrap())?);
+    if resource.group == "monitoring.coreos.com" {
+        return Ok(());
+    }
+    let api: Api<DynamicObject> = match object.namespace() {
+        Some(namespace) => Api::namespaced_with(place.client.clone(), &namespace, &resource),
+        None => Api::all_with(place.client.clone(), &resource),
+    };
+    let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
+    // A pod is admitted only when its account exists.
+    parameters.dry_run = kind(object) != "ServiceAccount";
+    api.patch(&object.name_any(), &parameters, &Patch::Apply(object)).await?;
+    Ok(())
 }
 
 #[tokio::test]
@@ -60,20 +82,7 @@ async fn the_api_server_takes_whatever_the_values_make() -> Result<()> {
             let what = format!("{} {} with {values}", kind(&object), object.name_any());
             let has_common = object.labels().contains_key("team") && object.annotations().contains_key("owner");
             ensure!(has_common == (values == EVERYTHING), "common labels and annotations of {what}");
-            let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(object.types.as_ref().unwrap())?);
-            if resource.group == "monitoring.coreos.com" {
-                continue;
-            }
-            let api: Api<DynamicObject> = match object.namespace() {
-                Some(namespace) => Api::namespaced_with(place.client.clone(), &namespace, &resource),
-                None => Api::all_with(place.client.clone(), &resource),
-            };
-            let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
-            // A pod is admitted only when its account exists.
-            parameters.dry_run = kind(&object) != "ServiceAccount";
-            api.patch(&object.name_any(), &parameters, &Patch::Apply(&object))
-                .await
-                .context(what)?;
+            dry_run(&place, &object).await.context(what)?;
         }
     }
     Ok(())
@@ -277,9 +286,8 @@ async fn the_test_of_the_chart_passes_only_while_an_operator_is_active() -> Resu
 async fn definitions_are_upgraded_rolled_back_and_taken_over() -> Result<()> {
     let _alone = DEFINITIONS.lock().await;
     let place = Place::new("definitions").await?;
-    let source = tempfile::tempdir()?;
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../dev/source-before");
-    ensure!(Command::new(script).arg(source.path()).arg("charts").status()?.success());
+    // Its definitions lack `spread`.
+    let source = releases::source("0.1.0")?;
     let before = format!("{}/charts/kvfleet", source.path().display());
     let watching = format!("--set=watchNamespaces={{{}}}", place.namespace);
     // No kubelet would run the hook.
@@ -306,7 +314,7 @@ async fn definitions_are_upgraded_rolled_back_and_taken_over() -> Result<()> {
     helm(&["install", "first", &before, &watching, "--take-ownership", "--force-conflicts"])?;
     are_older().await?;
     place.create_cluster(json!({})).await?;
-    helm(&["upgrade", "first", CHART, "--reset-then-reuse-values"])?;
+    helm(&["upgrade", "first", CHART, "--reuse-values"])?;
     check::definitions(&place.client, PATIENCE).await?;
     place.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
 

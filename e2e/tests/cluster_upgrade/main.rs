@@ -1,0 +1,23 @@
+//! The upgrade of chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
+//!
+//! A program of its own, because it replaces the operator and the definitions.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
+
+mod rolling;
+mod steps;
+mod stop_all;
+
+use anyhow::{Context, Result};
+use kvfleet_e2e::chart;
+
+#[test]
+fn a_release_is_upgraded() -> Result<()> {
+    let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `make test-upgrade-cluster`")?;
+    // Dropped last: a namespace that fails prints the log of the operator that failed.
+    let _restore = chart::Restore;
+    steps::install(&release)?;
+    match release.as_str() {
+        stop_all::RELEASE => stop_all::members_are_managed_and_then_migrated(),
+        _ => rolling::operator_first_members_first_and_back(&release),
+    }
+}

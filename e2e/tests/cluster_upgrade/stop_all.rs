@@ -1,0 +1,141 @@
+//! The upgrade from 0.1.0, for which all members stop: a cluster of three by a hibernation, and a single member by a restart.
+
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use kvfleet_e2e::{
+    chart, manifest,
+    namespace::{Namespace, PATIENCE},
+    probe::{Credentials, Probe},
+    wait,
+};
+
+use crate::steps::{CLUSTER, MEMBERS, change_operator, processes, run_image, runs, set_tag};
+
+pub const RELEASE: &str = "0.1.0";
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
+/// Without `rateLimit`, which the definitions of 0.1.0 refuse.
+const TENANT: &str = "{apiVersion: kvfleet.dev/v1alpha1, kind: Tenant, metadata: {name: acme}, spec: {clusterRef: {name: store}}}";
+
+/// An application that keeps its first token, and remembers each acknowledged record.
+struct Application<'a> {
+    probe: Probe<'a>,
+    credentials: Credentials,
+    /// Key, value and ETag.
+    records: Vec<(String, String, String)>,
+}
+
+impl<'a> Application<'a> {
+    fn start(namespace: &'a Namespace) -> Result<Self> {
+        namespace.ready("tenant/acme")?;
+        Ok(Application {
+            probe: Probe::start(namespace)?,
+            credentials: Credentials::of(namespace, "acme")?,
+            records: Vec::new(),
+        })
+    }
+
+    /// Some values are above 1,024 bytes, which the migration stores apart from their header.
+    fn write(&mut self, prefix: &str) -> Result<()> {
+        for number in 0..8 {
+            let key = format!("{prefix}-{number}");
+            let value = key.repeat(1 + 60 * number);
+            // A Service may lag behind the readiness of its pods.
+            let (etag, _) = wait::until(&format!("{key} is written"), PATIENCE, || {
+                let answer = self.probe.key(&self.credentials, "PUT", &key, &["--body", &value])?;
+                ensure!(matches!(answer.status, 201 | 204), "{answer:?}");
+                Ok(answer.headers.get("etag").cloned())
+            })?;
+            self.records.push((key, value, etag));
+        }
+        Ok(())
+    }
+
+    fn assert_all_are_read(&self) -> Result<()> {
+        for (key, value, etag) in &self.records {
+            let (answer, _) = wait::until(&format!("{key} is read"), PATIENCE, || {
+                Ok(Some(self.probe.key(&self.credentials, "GET", key, &[])?).filter(|answer| answer.status != 503))
+            })?;
+            assert_eq!(
+                (answer.status, &answer.body, answer.headers.get("etag")),
+                (200, value, Some(etag)),
+                "{key}"
+            );
+        }
+        Ok(())
+    }
+}
+
+pub fn members_are_managed_and_then_migrated() -> Result<()> {
+    let begun = Instant::now();
+    let done = |what: &str| println!("{:>4} s: {what}", begun.elapsed().as_secs());
+    let (three, single) = (Namespace::new("stop-all")?, Namespace::new("single")?);
+    for (namespace, replicas) in [(&three, 3), (&single, 1)] {
+        namespace.apply(&manifest::cluster("store", replicas))?;
+        namespace.apply(TENANT)?;
+    }
+    runs(&three, 3, RELEASE)?;
+    runs(&single, 1, RELEASE)?;
+    let (mut of_three, mut of_single) = (Application::start(&three)?, Application::start(&single)?);
+    of_three.write("released")?;
+    of_single.write("released")?;
+    let voters = three.voters("store")?;
+    done("the release serves");
+
+    change_operator(&[&three, &single], 1, || {
+        let tags = "--set=image.tag=dev,node.image.tag=dev";
+        chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
+        chart::settled()
+    })?;
+    done("the new operator obeys edits, and has restarted no member");
+
+    let before = processes(&three)?;
+    three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
+    runs(&three, 3, RELEASE)?;
+    assert!(processes(&three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
+    of_three.write("managed")?;
+    done("the members are restarted on their own image");
+
+    a_new_image_waits(&three)?;
+    of_three.write("held")?;
+    done("the new image is held back");
+
+    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
+    set_tag(&single, "dev")?;
+    await_reason(&three, "Progressing", "Hibernated")?;
+    assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
+    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
+    for (namespace, replicas, application) in [(&three, 3, &mut of_three), (&single, 1, &mut of_single)] {
+        runs(namespace, replicas, "dev")?;
+        namespace.ready("tenant/acme")?;
+        application.write("migrated")?;
+        application.assert_all_are_read()?;
+        assert_eq!(Credentials::of(namespace, "acme")?.token, application.credentials.token);
+    }
+    assert_eq!(three.voters("store")?, voters);
+    done("the members are migrated, and the first token reads every record");
+    Ok(())
+}
+
+/// Status and an event give the steps, and a deleted pod returns on the release's image.
+fn a_new_image_waits(namespace: &Namespace) -> Result<()> {
+    let before = processes(namespace)?;
+    set_tag(namespace, "dev")?;
+    await_reason(namespace, "Ready", "StopRequired")?;
+    wait::until_true("an event gives the steps", PATIENCE, || {
+        let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
+        Ok(events.contains("spec.maintenance.hibernated"))
+    })?;
+    assert_eq!(processes(namespace)?, before);
+    namespace.kubectl(&["delete", "pod", "store-s0-1"])?;
+    wait::until_true("the deleted pod is ready again", PATIENCE, || {
+        Ok(namespace.pod_field("store-s0-1", ".status.containerStatuses[0].ready")? == "true")
+    })?;
+    assert!(run_image(namespace, 3, RELEASE)?);
+    Ok(())
+}
+
+fn await_reason(namespace: &Namespace, condition: &str, reason: &str) -> Result<()> {
+    let what = format!("{condition} has the reason {reason}");
+    wait::until_true(&what, PATIENCE, || Ok(namespace.reason(CLUSTER, condition)? == reason)).map(drop)
+}

@@ -1,0 +1,187 @@
+//! The chart values and the example manifests of every release in `compat/releases` work with this version.
+
+use std::{fs, path::Path, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DynamicObject, PostParams},
+};
+use kvfleet_crds::{
+    KvCluster, Tenant,
+    conditions::{ConditionType, find},
+};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{CHART, DEFINITIONS, EVERYTHING, dry_run, helm, kind, objects, place::Place};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+fn versions() -> Result<Vec<String>> {
+    let list = fs::read_to_string(format!("{ROOT}/compat/releases"))?;
+    let lines = list.lines().filter(|line| !line.starts_with('#'));
+    let versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
+    ensure!(!versions.is_empty(), "compat/releases names no release");
+    Ok(versions)
+}
+
+/// The chart and the examples of a release, from the git history.
+pub fn source(version: &str) -> Result<TempDir> {
+    let source = tempfile::tempdir()?;
+    let mut script = Command::new(format!("{ROOT}/dev/source-before"));
+    ensure!(
+        script
+            .arg(version)
+            .arg(source.path())
+            .args(["charts", "examples"])
+            .status()?
+            .success()
+    );
+    Ok(source)
+}
+
+#[tokio::test]
+async fn values_of_a_release_give_the_same_objects_as_a_file_and_reused() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    for version in versions()? {
+        let (place, source) = (Place::new("values").await?, source(&version)?);
+        let values = source.path().join("charts/kvfleet/values.yaml");
+        let kept = fs::read(format!("{CHART}/defaults/{version}.yaml"))?;
+        ensure!(
+            kept == fs::read(&values)?,
+            "the chart's defaults/{version}.yaml is not that release's"
+        );
+        // `--reuse-values` puts the release's defaults in the place of the chart's.
+        let reusing = source.path().join("reusing");
+        ensure!(Command::new("cp").arg("-R").arg(CHART).arg(&reusing).status()?.success());
+        fs::copy(&values, reusing.join("values.yaml"))?;
+        let (reusing, file) = (reusing.to_str().unwrap(), format!("--values={}", values.display()));
+        for own in [
+            "--set=logLevel=info",
+            EVERYTHING,
+            "--set=crds.keep=false,metrics.tenants=false,revisionHistoryLimit=0,dashboards.enabled=true,priorityClassName=",
+            "--set=resources.limits=null,podSecurityContext=null,containerSecurityContext.capabilities=null",
+            r"--set=nodeSelector.kubernetes\.io/os=null",
+        ] {
+            let given = helm(&place.namespace, &["template", "rendered", CHART, &file, own])?;
+            let reused = helm(&place.namespace, &["template", "rendered", reusing, own])?;
+            let difference = given.lines().zip(reused.lines()).find(|(given, reused)| given != reused);
+            ensure!(given == reused, "{version} with {own}: {difference:?}");
+        }
+        for object in objects(&helm(&place.namespace, &["template", "rendered", reusing])?)? {
+            let what = format!("{} {} with the values of {version}", kind(&object), object.name_any());
+            dry_run(&place, &object).await.context(what)?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_installed_release_is_upgraded_with_reused_values() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    for version in versions()? {
+        let (place, source) = (Place::new("reuse").await?, source(&version)?);
+        let helm = |arguments: &[&str]| helm(&place.namespace, arguments);
+        let chart = format!("{}/charts/kvfleet", source.path().display());
+        let own = format!(
+            "--set=watchNamespaces={{{}}},crds.install=false,resources.limits=null",
+            place.namespace
+        );
+        helm(&["install", "reused", &chart, &own, "--no-hooks"])?;
+        // The second upgrade starts from what the first has stored.
+        for _ in 0..2 {
+            helm(&["upgrade", "reused", CHART, "--reuse-values", "--no-hooks"])?;
+            let installed = objects(&helm(&["get", "manifest", "reused"])?)?;
+            let container = &crate::operator_pod(&installed)["spec"]["containers"][0];
+            ensure!(
+                container["securityContext"]["readOnlyRootFilesystem"] == true,
+                "{version}: {container}"
+            );
+            ensure!(container["resources"].get("limits").is_none(), "{version}: {container}");
+        }
+        helm(&["uninstall", "reused", "--no-hooks"])?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn examples_of_a_release_are_stored_whole_and_accepted_by_the_operator() -> Result<()> {
+    let _alone = DEFINITIONS.lock().await;
+    for version in versions()? {
+        let source = source(&version)?;
+        let mut files: Vec<_> = fs::read_dir(source.path().join("examples"))?.collect::<Result<_, _>>()?;
+        files.retain(|file| file.path().extension().is_some_and(|extension| extension == "yaml"));
+        ensure!(files.len() >= 3, "{version} has {} examples", files.len());
+        for file in files {
+            let applied = Box::pin(apply(&file.path())).await;
+            applied.with_context(|| format!("{} of {version}", file.file_name().display()))?;
+        }
+    }
+    Ok(())
+}
+
+/// No pod runs here, so an accepted KvCluster waits for its members, and an accepted Tenant for its cluster.
+async fn apply(example: &Path) -> Result<()> {
+    let place = Place::new("examples").await?;
+    let operator = place.operate();
+    for object in objects(&fs::read_to_string(example)?)? {
+        let name = object.name_any();
+        let stored = create_strictly(&place, &object).await?;
+        ensure!(covers(&stored["spec"], &object.data["spec"]), "{name} is stored as {stored}");
+        let read = match kind(&object) {
+            "KvCluster" => {
+                let is_forming = |cluster: &KvCluster| {
+                    let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+                    find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "Forming")
+                };
+                json!(place.until(&name, "Forming", |cluster| cluster.is_some_and(is_forming)).await?)
+            }
+            _ => {
+                let is_waiting = |tenant: &Tenant| {
+                    let conditions = tenant.status.as_ref().map_or(&[][..], |status| &status.conditions);
+                    find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "ClusterUnavailable")
+                };
+                json!(place.until(&name, "waiting", |tenant| tenant.is_some_and(is_waiting)).await?)
+            }
+        };
+        // The operator's types leave defaults out, which the API server puts back.
+        let again = json!({ "apiVersion": read["apiVersion"], "kind": read["kind"], "metadata": { "name": format!("{name}-read") }, "spec": read["spec"] });
+        let parameters = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        let api = Api::<DynamicObject>::namespaced_with(place.client.clone(), &place.namespace, &resource(&object));
+        let again = api.create(&parameters, &serde_json::from_value(again)?).await?;
+        ensure!(covers(&again.data["spec"], &object.data["spec"]), "{name} is read as {read}");
+    }
+    operator.stop().await
+}
+
+fn resource(object: &DynamicObject) -> ApiResource {
+    match kind(object) {
+        "KvCluster" => ApiResource::erase::<KvCluster>(&()),
+        _ => ApiResource::erase::<Tenant>(&()),
+    }
+}
+
+async fn create_strictly(place: &Place, object: &DynamicObject) -> Result<Value> {
+    let api = Api::<DynamicObject>::namespaced_with(place.client.clone(), &place.namespace, &resource(object));
+    let parameters = kube::api::PatchParams::apply("kvfleet-tests").validation_strict();
+    Ok(api
+        .patch(&object.name_any(), &parameters, &kube::api::Patch::Apply(object))
+        .await?
+        .data)
+}
+
+/// Whether every field of `written` has the same value in `stored`. A quantity may be a number or a string.
+fn covers(stored: &Value, written: &Value) -> bool {
+    match (stored, written) {
+        (_, Value::Object(fields)) => fields.iter().all(|(name, field)| covers(&stored[name], field)),
+        (Value::Array(stored), Value::Array(items)) => {
+            stored.len() == items.len() && stored.iter().zip(items).all(|(stored, item)| covers(stored, item))
+        }
+        (Value::String(text), Value::Number(number)) => *text == number.to_string(),
+        _ => stored == written,
+    }
+}

@@ -37,6 +37,10 @@ use crate::tls::TlsError;
 /// A member that is alive answers within a heartbeat or an election; one that is not must not hold up the others.
 const TIMEOUT: Duration = Duration::from_secs(6);
 
+/// A new group of 0.2.0 is ready before it has raised its feature level, which it tries every 2 s.
+const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const LEVEL_POLLS: u32 = 20;
+
 /// The body of a call that has none.
 const NOTHING: Option<&()> = None;
 
@@ -277,8 +281,8 @@ impl AdminClient {
 
     /// Creates a tenant or replaces its configuration, on a member of any release.
     ///
-    /// A group of 0.2.0 below feature level 3 enforces no rate limit and cannot store the default one. It gets [`RateLimit::DEFAULT_0_2`], as
-    /// the returned status shows; put the tenant again after the level has risen.
+    /// A group of 0.2.0 below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise within
+    /// 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows; put the tenant again after the level has risen.
     ///
     /// # Errors
     /// [`Code::TenantNameTaken`]; [`Code::Conflict`] when a generation is below the stored one.
@@ -294,12 +298,24 @@ impl AdminClient {
                 self.call(address, Method::PUT, &tenant, Some(&v0_1::tenant_request(config))).await
             }
             Code::NotYetSupported if config.limits.rate_limit == RateLimit::HIGHEST => {
-                let mut config = config.clone();
-                config.limits.rate_limit = RateLimit::DEFAULT_0_2;
-                self.call(address, Method::PUT, &tenant, Some(&config)).await
+                self.put_tenant_at_low_level(address, &tenant, config.clone()).await
             }
             _ => Err(Error::Refused(problem)),
         }
+    }
+
+    async fn put_tenant_at_low_level(&self, address: SocketAddr, path: &str, mut config: TenantConfig) -> Result<TenantStatus, Error> {
+        if !self.settings(address).await?.settings.hold_level {
+            for _ in 0..LEVEL_POLLS {
+                tokio::time::sleep(LEVEL_POLL_INTERVAL).await;
+                match self.call(address, Method::PUT, path, Some(&config)).await {
+                    Err(error) if error.code() == Some(Code::NotYetSupported) => {}
+                    result => return result,
+                }
+            }
+        }
+        config.limits.rate_limit = RateLimit::DEFAULT_0_2;
+        self.call(address, Method::PUT, path, Some(&config)).await
     }
 
     /// Releases a tenant or destroys its data; a tenant that is not there is no error.

@@ -504,7 +504,7 @@ async fn call(client: &Client, name: &str, with: &mut With) -> Result<Json> {
         }
         "delete" => {
             let (key, timestamp, ack) = (with.key(), with.take("timestamp"), with.ack());
-            client.delete_with(&key, &DeleteOptions { timestamp, ack }).await?.into()
+            client.delete_with(&key, DeleteOptions { timestamp, ack }).await?.into()
         }
         "add" => {
             let (key, amount) = (with.key(), with.take("amount").context("an amount")?);

@@ -22,7 +22,7 @@ const UNKNOWN_LIMIT: &str = include_str!("../../../compat/0.1.0/client/responses
 /// Starts a member that sends these statuses and bodies in order. The receiver gets the bodies of the requests.
 fn member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {
     let authority = Authority::create("one", None).unwrap();
-    let [own, operator] = [Role::Member, Role::Operator].map(|role| authority.issue(&role.identity("one"), &[], None).unwrap());
+    let [own, operator] = [Role::Member, Role::Operator].map(|role| authority.issue(role.identity("one"), &[], None).unwrap());
     let ca = authority.pair().certificate.as_bytes();
     let material = TlsMaterial::from_pem(ca, own.certificate.as_bytes(), own.key.as_bytes()).unwrap();
     let config = Arc::new(material.server("one", &[Role::Operator]).unwrap());
@@ -105,15 +105,36 @@ async fn a_newer_limit_is_never_dropped_for_a_member_of_0_1_0() {
     assert_eq!(bodies.iter().last(), Some(wanted));
 }
 
+fn not_yet_supported() -> String {
+    json!(Problem::new(Code::NotYetSupported, "it needs feature level 3", "")).to_string()
+}
+
+fn sent_bursts(bodies: &mpsc::Receiver<Value>) -> Vec<u64> {
+    bodies
+        .try_iter()
+        .filter_map(|body| body["limits"]["rateLimit"]["burst"].as_u64())
+        .collect()
+}
+
 #[tokio::test]
-async fn a_group_of_0_2_0_at_a_low_level_gets_its_own_default_in_place_of_the_highest_rate_only() {
-    let refusal = json!(Problem::new(Code::NotYetSupported, "it needs feature level 3", "")).to_string();
-    let (client, address, bodies) = member(&[(501, &refusal), (200, TENANT), (501, &refusal)]);
+async fn a_new_group_of_0_2_0_gets_the_highest_rate_once_its_level_has_risen() {
+    let refusal = not_yet_supported();
+    let (client, address, bodies) = member(&[(501, &refusal), (200, SETTINGS), (501, &refusal), (200, TENANT)]);
+    client.put_tenant(address, "acme", &default_config()).await.unwrap();
+    assert_eq!(sent_bursts(&bodies), [1_000_000; 3]);
+}
+
+#[tokio::test]
+async fn a_held_group_of_0_2_0_gets_its_own_default_in_place_of_the_highest_rate_only() {
+    let (refusal, held) = (
+        not_yet_supported(),
+        SETTINGS.replace(r#""logLevel""#, r#""holdLevel":true,"logLevel""#),
+    );
+    let (client, address, bodies) = member(&[(501, &refusal), (200, &held), (200, TENANT), (501, &refusal)]);
     let mut config = default_config();
     client.put_tenant(address, "acme", &config).await.unwrap();
     config.limits.rate_limit.burst = 7;
     let error = client.put_tenant(address, "acme", &config).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::NotYetSupported));
-    let bursts: Vec<_> = bodies.iter().map(|body| body["limits"]["rateLimit"]["burst"].clone()).collect();
-    assert_eq!(bursts, [1_000_000, 2_000, 7]);
+    assert_eq!(sent_bursts(&bodies), [1_000_000, 2_000, 7]);
 }

@@ -123,6 +123,13 @@ test-clients: ## what uses kvfleet from outside: both clients, a generated one, 
 	$(TEST) --quiet --test conformance
 	clients/tests/run . "$(CURDIR)/compat/tests"
 
+.PHONY: test-compat-clients test-compat-members
+test-compat-clients: ## the Rust program and the Python client of each release in compat/releases, against this kvnode
+	dev/cargo build --bin kvnode
+	clients/tests/run "$(CURDIR)/clients/compat" -k 'not earlier_member'
+test-compat-members: ## this Rust client against the kvnode of each release, which it builds (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
+	clients/tests/run "$(CURDIR)/clients/compat" -k earlier_member
+
 .PHONY: test-image
 test-image: ## the node's image without Kubernetes: as docs/install.md starts it
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev clients/tests/run test_image.py

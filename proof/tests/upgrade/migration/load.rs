@@ -69,15 +69,13 @@ impl Load {
         })
     }
 
-    /// Waits until this many more writes are acknowledged.
+    /// Waits until about this many more writes are acknowledged. The timeout applies to each hundred.
     pub async fn wait_for_writes(&self, count: u64) -> Result<()> {
-        let wanted = self.progress.writes.load(Relaxed) + count;
-        let reached = async || {
-            (self.progress.writes.load(Relaxed) >= wanted)
-                .then_some(())
-                .context("too few writes")
-        };
-        wait::until(TIMEOUT, reached).await
+        let written = || self.progress.writes.load(Relaxed);
+        for wanted in (written()..=written() + count).step_by(100) {
+            wait::until(TIMEOUT, async || (written() >= wanted).then_some(()).context("too few writes")).await?;
+        }
+        Ok(())
     }
 
     pub async fn write_mebibytes(&self, count: usize) -> Result<()> {

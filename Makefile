@@ -39,7 +39,7 @@ test: ## script, unit, process and client tests; needs no root, Go or cluster
 	@dev/steps test-scripts build-tests unit+test-clients
 test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
 	@dev/preflight rust python nginx fuzz faults api cluster disk=25
-	@dev/steps cluster-downloads test fuzz
+	@dev/steps cluster-downloads test test-compat-clients test-compat-members fuzz
 	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
 	@dev/steps images test-image test-push test-install e2e
 

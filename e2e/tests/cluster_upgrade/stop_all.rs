@@ -15,7 +15,7 @@ use crate::steps::{CLUSTER, MEMBERS, change_operator, processes, run_image, runs
 pub const RELEASE: &str = "0.1.0";
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
 /// Without `rateLimit`, which the definitions of 0.1.0 refuse.
-const TENANT: &str = "{apiVersion: kvfleet.dev/v1alpha1, kind: Tenant, metadata: {name: acme}, spec: {clusterRef: {name: store}}}";
+const TENANT: &str = "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {name: acme}\nspec: {clusterRef: {name: store}}\n";
 
 /// An application that keeps its first token, and remembers each acknowledged record.
 struct Application<'a> {

@@ -1,0 +1,7 @@
+proves: a limit that a member of 0.1.0 does not know is refused, and not silently left out
+file: api/src/v0_1.rs
+find: |2-
+      omit_defaults(&mut body, "/limits", &LIMITS, &json!(TenantLimits::default()));
+replace: |2-
+      keep(&mut body, "/limits", &LIMITS);
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "admin::tests::a_newer_limit_is_never_dropped"]

@@ -89,6 +89,34 @@ fn a_storage_pause_on_all_members_ends_none_and_local_reads_continue() {
     });
 }
 
+/// A pause of all volumes looks like this when the leader's last flush ends just before it.
+#[test]
+fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_call() {
+    verdict::on_fleet(shape(), async |fleet| {
+        put(fleet, 0, "before").await?;
+        verdict::converge(fleet, "before", verdict::CONVERGENCE_LIMIT).await?;
+        let leader = fleet.leader().await?;
+        let followers = [(leader + 1) % 3, (leader + 2) % 3];
+        followers.iter().try_for_each(|number| fleet.member(*number).disk()?.freeze())?;
+        let client = fleet.client(leader, TIMEOUT)?;
+        let write = tokio::spawn(async move { client.put("during", "v", &PutOptions::default()).await });
+        let started = Instant::now();
+        while started.elapsed() < DISK_TIMEOUT + Duration::from_secs(2) {
+            for number in followers {
+                let is_ready = fleet.standing(number).await.is_none_or(|standing| standing.ready);
+                ensure!(is_ready, "member {number} is not ready {:.1?} into the pause", started.elapsed());
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        followers.iter().try_for_each(|number| fleet.member(*number).disk()?.thaw())?;
+        write.abort();
+        for number in 0..fleet.size() {
+            put(fleet, number, "after").await?;
+        }
+        fleet.all_run()
+    });
+}
+
 #[test]
 fn a_process_that_is_stopped_during_a_flush_does_not_exit_but_one_with_a_hung_disk_does() {
     verdict::on_fleet(shape(), async |fleet| {

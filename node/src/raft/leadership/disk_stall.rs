@@ -103,11 +103,22 @@ impl DiskStall {
             samples.tick().await;
             let is_stalled = self.current().is_some_and(|stall| stall.since >= REPORT_AFTER);
             let space = self.core.transport.disk_space();
-            space.set_stalled(is_stalled);
+            space.set_stalled(is_stalled || self.leads_stalled_quorum());
             if is_stalled || space.is_any_peer_stalled() {
                 self.lock().last_reported = Some(Instant::now());
             }
         }
+    }
+
+    /// Whether this member leads, and stalled followers leave it without a quorum. It then writes nothing, so its own disk may be paused
+    /// unnoticed. Only a leader reports the stalls of others: members that repeated each other's reports would never stop.
+    fn leads_stalled_quorum(&self) -> bool {
+        let space = self.core.transport.disk_space();
+        if !space.is_any_peer_stalled() || !self.core.leadership.borrow().own {
+            return false;
+        }
+        let voters = self.core.voters();
+        voters.iter().filter(|id| !space.is_stalled(**id)).count() <= voters.len() / 2
     }
 
     /// Records an append or heartbeat from `leader`.

@@ -17,7 +17,8 @@ pub enum MigrationError {
     /// The old data is damaged.
     #[error(
         "data directory {}: the data of release 0.1.0 is damaged and was not migrated, so kvnode 0.1.0 finds it as before; restore the \
-         directory from a backup, or replace this member once a majority of its group runs. Cause",
+         directory from a backup, or, if a majority of its group runs without this member, move the directory aside and start the member \
+         with --self-replace. Cause",
         path.display()
     )]
     Damaged {
@@ -86,7 +87,11 @@ impl MigrationError {
 /// The failure that stopped a migration.
 #[derive(Debug, thiserror::Error)]
 pub enum Cause {
-    #[error("the migration needs {} MiB of free space, and there are {} MiB", needed.div_ceil(1 << 20), free >> 20)]
+    #[error(
+        "the migration needs {} MiB of free space, {} MiB more than there is",
+        needed.div_ceil(1 << 20),
+        needed.saturating_sub(*free).div_ceil(1 << 20)
+    )]
     NoSpace { needed: u64, free: u64 },
     #[error(transparent)]
     Rows(#[from] StoreError),

@@ -139,7 +139,7 @@ async fn a_token_without_a_shard_opens_another_shard_only_where_nothing_is_forwa
         auth: near.member.auth.clone(),
         relay: Relay::new(1, Some((nobody, tls)), 10),
         requests: Requests::default(),
-        name: None,
+        name: without_shard.port.name.clone(),
         spans: None,
     });
     let forwarding = Client { port, ..without_shard };

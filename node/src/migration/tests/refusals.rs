@@ -106,7 +106,7 @@ fn too_little_space_is_found_before_anything_is_written() {
     let message = with_sources(&error);
     assert!(matches!(error, MigrationError::DiskFull { .. }), "{message}");
     assert!(
-        message.contains("enlarge the volume") && message.contains("there are 5 MiB"),
+        message.contains("enlarge the volume") && message.contains("MiB more than there is"),
         "{message}"
     );
     assert_eq!(names(&directory.path("sm")), ["0", "CURRENT"]);

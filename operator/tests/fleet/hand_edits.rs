@@ -28,6 +28,11 @@ enum Pods {
 
 async fn suffer(fleet: &Fleet, number: u64, pods: Pods, edits: Vec<Edit>) -> Result<()> {
     let run = Run::serving(fleet, number).await?;
+    if pods == Pods::MayGo {
+        // A StatefulSet that is scaled up by hand creates claims, which would be retained.
+        run.edit_cluster(json!({ "storage": { "retention": { "whenScaled": "Delete" } } }))
+            .await?;
+    }
     let point = run.fixed_point(converged).await?;
     let starts = run.site.borrow().starts;
     for (kind, prefix, change) in edits {

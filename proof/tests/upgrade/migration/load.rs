@@ -207,8 +207,10 @@ async fn write_at_quota(client: Client, progress: Arc<Progress>) -> Acknowledged
     for number in (0_u64..).take_while(|_| !progress.stopping.load(Relaxed)) {
         let was_full = progress.quota_refusals.load(Relaxed) > 0;
         let stays = was_full && acknowledged.len() < 5;
+        // The TTL grows until the quota is reached, because a slow writer would never have enough records at once.
+        let ttl_ms = if was_full { 1_000 } else { 1_000 + 250 * number };
         let options = PutOptions {
-            ttl: (!stays).then_some(Duration::from_secs(1)),
+            ttl: (!stays).then_some(Duration::from_millis(ttl_ms)),
             ..PutOptions::default()
         };
         let key = number.to_string();

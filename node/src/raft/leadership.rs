@@ -3,5 +3,6 @@
 pub(super) mod disk_stall;
 pub(super) mod heartbeats;
 pub(super) mod leader_health;
+mod quorum_space;
 pub(super) mod status;
 pub(super) mod transfer;

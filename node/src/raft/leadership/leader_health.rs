@@ -26,6 +26,7 @@ use tokio::{
 
 use super::{
     disk_stall::{DiskStall, SLOW},
+    quorum_space::QuorumSpace,
     transfer::transfer,
 };
 use crate::{
@@ -55,6 +56,8 @@ const HAND_OVER: Duration = Duration::from_millis(1_000);
 const TOLD: Duration = Duration::from_secs(10);
 /// After a hand-over, or a failed attempt, for want of room or for the clock: long enough that leadership does not go round in circles.
 const REST: Duration = Duration::from_secs(30);
+/// Time for a new leader to learn the free space of every voter, and for a leadership transfer that timed out to finish after all.
+const SETTLING_TIME: Duration = Duration::from_secs(2);
 
 /// What is taken into the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +66,8 @@ enum Intake {
     All,
     /// What adds no data.
     NoGrowth,
+    /// Commands that add no data. The others wait instead of failing, because a quorum may turn out to have free space.
+    DelayGrowth,
     /// Nothing: the log or the state machine itself waits for space, so nothing could be answered.
     Nothing,
     /// Nothing here: another member is about to lead.
@@ -117,6 +122,7 @@ impl LeaderHealth {
             // What this member found of itself as the leader: the next look forgets it, and the one that leads now decides.
             _ if !self.core.leadership.borrow().own => None,
             Intake::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_room),
+            Intake::DelayGrowth => grows(command, &self.core.views.latest()).then_some(Attempt::Untouched),
             Intake::Nothing => Some(no_room),
             Intake::Elsewhere => Some(Attempt::Untouched),
         }
@@ -140,6 +146,7 @@ impl LeaderHealth {
         let mut skewed_since = None;
         let mut rest_until: Option<Instant> = None;
         let mut told_until = Instant::now();
+        let mut settled_at = Instant::now() + SETTLING_TIME;
         loop {
             looks.tick().await;
             self.admitted.store(0, Ordering::Relaxed);
@@ -148,6 +155,7 @@ impl LeaderHealth {
             self.core.transport.disk_space().set_blocked(waits);
             if !self.core.leadership.borrow().own {
                 skewed_since = None;
+                settled_at = Instant::now() + SETTLING_TIME;
                 self.set_intake(Intake::All);
                 continue;
             }
@@ -160,13 +168,16 @@ impl LeaderHealth {
             if let Some(unfit) = unfit {
                 self.yield_leadership(unfit).await;
                 rest_until = Some(Instant::now() + REST);
+                settled_at = Instant::now() + SETTLING_TIME;
             }
+            let quorum_space = self.quorum_space(None);
             self.set_intake(match unfit {
                 // It is asked again at the next look; nothing can be stored here meanwhile.
                 Some(Unfit::Slow) => Intake::Elsewhere,
                 _ if waits => Intake::Nothing,
-                _ if self.core.transport.disk_space().own() == 0 || !self.quorum_has_room(None) => Intake::NoGrowth,
-                _ => Intake::All,
+                _ if self.core.transport.disk_space().own() > 0 && quorum_space == QuorumSpace::Free => Intake::All,
+                _ if quorum_space != QuorumSpace::Full && Instant::now() < settled_at => Intake::DelayGrowth,
+                _ => Intake::NoGrowth,
             });
         }
     }
@@ -192,7 +203,7 @@ impl LeaderHealth {
             Some(Unfit::Slow)
         } else if self.is_fenced() {
             Some(Unfit::Fenced)
-        } else if self.core.transport.disk_space().own() == 0 && self.quorum_has_room(Some(self.core.settings.id)) {
+        } else if self.core.transport.disk_space().own() == 0 && self.quorum_space(Some(self.core.settings.id)) == QuorumSpace::Free {
             Some(Unfit::NoRoom)
         } else {
             skewed_since
@@ -254,9 +265,8 @@ impl LeaderHealth {
         });
     }
 
-    /// Whether a majority of the voters have room, as far as they have told, `without` one of them. While no member is known to be short of
-    /// it, silent members are no reason to refuse anything: their absence shows elsewhere.
-    fn quorum_has_room(&self, without: Option<u64>) -> bool {
+    /// Free space of the voters, as they last reported it. The member `without` counts as full.
+    fn quorum_space(&self, without: Option<u64>) -> QuorumSpace {
         let space = self.core.transport.disk_space();
         let room = |id: u64| {
             if Some(id) == without {
@@ -270,12 +280,7 @@ impl LeaderHealth {
         let metrics = self.core.raft.metrics();
         // Two sets while one replaces another.
         let voters = metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
-        let short = voters.iter().flatten().any(|id| room(*id) == Some(0));
-        !short
-            || voters.iter().all(|set| {
-                let with_room = set.iter().filter(|id| room(**id).is_some_and(|room| room > 0)).count();
-                with_room > set.len() / 2
-            })
+        QuorumSpace::of(&voters, room)
     }
 }
 

@@ -89,6 +89,13 @@ impl Member {
             voter: true,
         };
         group.initialize(vec![itself]).await.unwrap();
+        // As behind a readiness probe: local reads fail until the member knows the age of its state.
+        let ready = async {
+            while group.local_read().is_err() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(LIMIT, ready).await.unwrap();
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
         write_keys(&keys, &[&signer]);

@@ -17,8 +17,8 @@ pub enum MigrationError {
     /// The old data is damaged.
     #[error(
         "data directory {}: the data of release 0.1.0 is damaged and was not migrated, so kvnode 0.1.0 finds it as before; restore the \
-         directory from a backup, or, if a majority of its group runs without this member, move the directory aside and start the member \
-         with --self-replace. Cause",
+         directory from a backup, or, if this is one of three or more members and a majority runs without it, move the directory aside \
+         and start the member with --self-replace. Cause",
         path.display()
     )]
     Damaged {

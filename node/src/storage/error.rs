@@ -13,7 +13,7 @@ use crate::descriptors;
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another process has it, the disk failed, or the files are damaged.
-    #[error("cannot open the state store in {}: stop any other kvnode that uses this directory, or look at the cause", path.display())]
+    #[error("cannot open the state store in {}{}", path.display(), lock_remedy(source))]
     Open {
         /// The directory.
         path: PathBuf,
@@ -187,6 +187,14 @@ impl StoreError {
             // A write or an fsync that failed says nothing about what was there.
             _ => false,
         }
+    }
+}
+
+/// Remedy for a directory that another process has locked; empty for any other cause.
+fn lock_remedy(source: &fjall::Error) -> &'static str {
+    match source {
+        fjall::Error::Locked => ": stop the other kvnode that uses this directory",
+        _ => "",
     }
 }
 

@@ -20,6 +20,7 @@ fn assert_damaged(directory: &Directory, cause: &str) {
         matches!(error, MigrationError::Damaged { .. }) && message.contains(cause),
         "{message}"
     );
+    assert!(!message.contains("other kvnode"), "no other process is involved: {message}");
     assert_eq!(
         (names(&directory.path("sm")), fs::read(directory.path("sm/CURRENT")).unwrap()),
         before

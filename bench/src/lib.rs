@@ -5,6 +5,8 @@
 //! connection that waits sends nothing: latencies are what such a client sees, not what a fixed rate would meet. Both systems share
 //! the machine with the load. Absolute figures are those of the machine; the ratio is what is compared. Absent: Kubernetes.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod bare;
 pub mod beside;
 pub mod cluster;

@@ -4,6 +4,8 @@
 //! cluster from a pod ([`probe::Probe`]) or through a port-forward. What it waits for it awaits; nothing sleeps. When a test fails, the namespace's
 //! objects, events and logs are printed. Absent by design: the operator's and the node's code.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod chart;
 pub mod forward;
 pub mod kubectl;

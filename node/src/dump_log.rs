@@ -21,8 +21,8 @@ use serde::Serialize;
 
 use self::command::Readable;
 use crate::{
-    json::OneLine,
     log::{Inspected, Inspection, LogId, OpenError},
+    protocol::json::OneLine,
     raft::Logged,
     state::Proposal,
 };

@@ -11,7 +11,7 @@ use kvfleet_identity::{KeySet, Signer};
 use kvfleet_units::{duration, quantity};
 use serde_json::value::RawValue;
 
-use crate::{config, history, http, log, peer, raft, standalone, state};
+use crate::{changefeed, config, http, log, peer, raft, standalone, state};
 
 /// Those that belong to no layer alone.
 const TEXTS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
@@ -24,7 +24,7 @@ pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
         log::fuzzing::PARSERS,
         state::fuzzing::PARSERS,
         raft::fuzzing::PARSERS,
-        history::fuzzing::PARSERS,
+        changefeed::fuzzing::PARSERS,
         config::fuzzing::PARSERS,
         TEXTS,
     ];

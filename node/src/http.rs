@@ -9,6 +9,7 @@
 mod elsewhere;
 mod handle;
 mod port;
+pub mod relay;
 mod reply;
 mod request;
 mod resource;

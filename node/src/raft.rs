@@ -15,6 +15,7 @@ mod evict;
 mod group;
 mod leadership;
 mod logged_entry;
+mod lru;
 mod membership;
 mod network;
 mod parts;

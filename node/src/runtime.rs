@@ -5,6 +5,7 @@
 //! It is one place so that the simulation (`raft/tests/simulation`) can put another machine underneath: one thread for everything, a
 //! process that can be paused, and a clock that can be wrong.
 
+pub mod descriptors;
 #[cfg(not(all(test, tokio_unstable)))]
 mod machine;
 #[cfg(all(test, tokio_unstable))]

@@ -12,7 +12,7 @@ use kvfleet_crds::Tenant;
 use crate::{
     error::{Error, Kind},
     runtime::caches::scope::Scope,
-    tenant::finalizer,
+    tenant::cleanup::finalizer,
 };
 
 /// Enough to keep one answer small whatever the number of Tenants.

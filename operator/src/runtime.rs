@@ -34,5 +34,6 @@ pub mod terminating;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod triggers;
+pub mod turns;
 pub mod watch;
 pub mod watchdog;

@@ -3,41 +3,16 @@
 //! In: Tenants, their clusters, their Secrets, and what members hold. Out: a place in the cluster's log (the Tenant's objects are built
 //! there), a Secret with credentials, honest status. Absent: the data path: a Tenant that is placed is served without an operator.
 
-mod adoption;
 mod apply;
-mod basis;
-mod binding;
-mod cleanup;
-mod concerns;
-mod consent;
-mod fetch;
-mod figures;
-pub mod finalizer;
+pub(crate) mod cleanup;
 #[cfg(test)]
 mod fixtures;
-mod loads;
-mod members;
-mod metrics;
 mod names;
 mod notes;
-mod objects;
-mod orphan;
-mod outcome;
-mod place;
-mod rejection;
-mod resolve;
-mod rotation;
-mod rounds;
-mod route;
-mod secrets;
+mod observe;
+mod resync;
 mod shared;
-mod signers;
-mod standing;
 mod status;
-mod survey;
-mod token_events;
-mod turns;
-mod unsupported;
 mod validate;
 
 use std::{
@@ -50,16 +25,19 @@ use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::Tenant;
 
 use self::{
-    apply::apply,
-    basis::Basis,
+    apply::{apply, place::place},
     cleanup::clean_up,
-    fetch::{Group, fetch},
     names::Names,
     notes::Notes,
-    outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
-    place::place,
+    observe::{
+        basis::Basis,
+        fetch::{Group, fetch},
+    },
     shared::Shared,
-    status::report,
+    status::{
+        outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
+        report,
+    },
     validate::validate,
 };
 use crate::{
@@ -94,12 +72,14 @@ struct Tenants {
 pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<Change>) {
     let shared = Arc::new(Shared::new(context.clone()));
     if context.config.tenant_metrics {
-        context.metrics.add(Box::new(metrics::TenantMetrics(Arc::downgrade(&shared))));
+        context
+            .metrics
+            .add(Box::new(status::metrics::TenantMetrics(Arc::downgrade(&shared))));
     }
     let tenants = Tenants { shared: shared.clone() };
     future::join4(
         controller::run(&context, tenants, context.caches.tenant_scopes(), triggers),
-        rounds::run(&shared, changes),
+        resync::rounds::run(&shared, changes),
         shared.consents.run(),
         secret_watch::run(&context, &*shared),
     )
@@ -150,7 +130,7 @@ async fn look(basis: &Basis<'_>, memory: &mut Memory<Notes>) -> Result<Option<Du
         return clean_up(basis).await;
     }
     let fetched = fetch(basis).await;
-    match Box::pin(adoption::inherit_tokens(&fetched)).await {
+    match Box::pin(apply::adoption::inherit_tokens(&fetched)).await {
         Ok(false) => {}
         // The next reconcile sees the new status.
         Ok(true) => return Ok(Some(SOON)),
@@ -190,7 +170,7 @@ fn next_look(tenant: &Tenant, report: &Report) -> Option<Duration> {
         (_, _, CredentialsState::Written) => None,
     };
     let token = report.token.as_ref().filter(|_| report.credentials == CredentialsState::Written);
-    let rotation = token.and_then(|token| rotation::next_change(tenant, token, Timestamp::now()));
+    let rotation = token.and_then(|token| apply::rotation::next_change(tenant, token, Timestamp::now()));
     let rotation = rotation.map(|wait| wait.clamp(PATIENTLY, LONGEST));
     [unfinished, rotation, report.again].into_iter().flatten().min()
 }

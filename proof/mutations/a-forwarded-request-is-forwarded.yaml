@@ -1,5 +1,5 @@
 proves: a request takes one hop between shards at most
-file: node/src/relay.rs
+file: node/src/http/relay.rs
 find: |2-
   head.extensions.get::<Forwarded>().is_some()
 replace: |2-

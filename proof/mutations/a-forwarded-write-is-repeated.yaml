@@ -1,5 +1,5 @@
 proves: a forwarded write whose outcome is unknown is not sent again
-file: node/src/relay.rs
+file: node/src/http/relay.rs
 find: |2-
   matches!(head.method, Method::GET | Method::HEAD)
 replace: |2-

@@ -1,7 +1,7 @@
 proves: a second try and a rival go to the shard that was chosen for the name
-file: operator/src/tenant/loads.rs
+file: operator/src/tenant/apply/loads.rs
 find: |2-
   self.chosen.get(name)
 replace: |2-
   self.chosen.get("")
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::loads::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::loads::"]

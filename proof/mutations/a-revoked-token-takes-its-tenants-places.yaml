@@ -1,5 +1,5 @@
 proves: a revoked token takes none of its successor's places in the relay
-file: node/src/relay/accounts.rs
+file: node/src/http/relay/accounts.rs
 find: |2-
   TenantId(newest.account ^ OTHER)
 replace: |2-

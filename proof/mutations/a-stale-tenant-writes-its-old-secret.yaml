@@ -1,5 +1,5 @@
 proves: a Secret is not written for a spec that was replaced
-file: operator/src/tenant/basis.rs
+file: operator/src/tenant/observe/basis.rs
 find: 'spec_version(&*self.tenant) == spec_version(&*other.tenant)'
 replace: 'true'
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, old_tenants_bring_back]

@@ -1,7 +1,7 @@
 proves: the Tenants of a cluster that is slow to answer leave places to those of the others
-file: operator/src/tenant/turns.rs
+file: operator/src/runtime/turns.rs
 find: |2-
   held + AT_A_TIME.saturating_sub(asking.len())
 replace: |2-
   AT_A_TIME
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::turns::tests::all_shards"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::turns::tests::all_shards"]

@@ -1,7 +1,7 @@
 proves: a namespace that floods a shared cluster leaves turns to the others
-file: operator/src/tenant/turns.rs
+file: operator/src/runtime/turns.rs
 find: |2-
   held < share(held + free)
 replace: |2-
   held < held + free
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::turns::tests::a_namespace"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::turns::tests::a_namespace"]

@@ -1,5 +1,5 @@
 proves: no write is sent to a member without the Lease
-file: client/src/admin.rs
+file: clients/rust/src/admin.rs
 find: |2-
   fence.time_to_write().ok_or(Error::Fenced)?
 replace: |2-

@@ -1,7 +1,7 @@
 proves: another namespace is denied by default
-file: operator/src/tenant/consent.rs
+file: operator/src/tenant/observe/consent.rs
 find: |2-
   FromNamespaces::Same => false,
 replace: |2-
   FromNamespaces::Same => true,
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::consent::tests::another_namespace_needs_consent"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::consent::tests::another_namespace_needs_consent"]

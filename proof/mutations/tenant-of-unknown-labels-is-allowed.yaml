@@ -1,7 +1,7 @@
 proves: labels that are not known give no consent
-file: operator/src/tenant/consent.rs
+file: operator/src/tenant/observe/consent.rs
 find: |2-
   zip(labels).is_some_and(
 replace: |2-
   zip(labels).is_none_or(
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::consent::tests::what_is_not_known_gives_no_consent"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::consent::tests::what_is_not_known_gives_no_consent"]

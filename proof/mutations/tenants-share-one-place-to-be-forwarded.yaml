@@ -1,5 +1,5 @@
 proves: a tenant's forwarded requests leave room for those of others
-file: node/src/relay/accounts.rs
+file: node/src/http/relay/accounts.rs
 find: |2-
   shard.reverse_bits() ^ claims.tid
 replace: |2-

@@ -3,6 +3,8 @@
 //! In: a fleet of real processes ([`fleet`]) or any endpoint of a tenant. Out: a verdict, with the seed that repeats the run. [`mutation`]
 //! breaks the code and expects a test to see it. Absent by design: Kubernetes, and the node's code.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod damage;
 pub mod dice;
 pub mod features;

@@ -9,7 +9,7 @@ use axum::{
 use kvfleet_api::Code;
 use kvfleet_identity::{ClusterId, Identity, Role};
 
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// Lets a request through when its caller may make it: any identity of the cluster reads, the operator writes.
 pub(super) async fn check(State(cluster): State<ClusterId>, request: Request, next: Next) -> Response {

@@ -26,7 +26,7 @@ use tokio::sync::Mutex;
 use super::failure;
 use crate::{
     data_dir::{known_epoch, remember_epoch},
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 /// How long a call waits for the disk. A full or slow disk must not keep the operator from the member that it has to repair.

@@ -2,7 +2,7 @@
 
 use kvfleet_api::Code;
 
-use crate::{problem::Failure, state::Refusal};
+use crate::{protocol::problem::Failure, state::Refusal};
 
 pub(super) fn internal(detail: impl Into<String>) -> Failure {
     Failure::new(Code::Internal, detail)

@@ -4,7 +4,10 @@ use axum::{body::Bytes, extract::State, http::StatusCode};
 use kvfleet_api::admin::Fenced;
 
 use super::{failure, member::Member};
-use crate::{data_dir::remember_fenced, json, problem::Failure};
+use crate::{
+    data_dir::remember_fenced,
+    protocol::{json, problem::Failure},
+};
 
 pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
     let Fenced { fenced } = json::parse(&json::to_utf8(body)?)?;

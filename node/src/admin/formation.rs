@@ -8,7 +8,10 @@ use axum::{
 use kvfleet_api::{Code, admin::Initialize};
 
 use super::{failure, member::Member};
-use crate::{json, problem::Failure, raft::InitializeError};
+use crate::{
+    protocol::{json, problem::Failure},
+    raft::InitializeError,
+};
 
 /// Forms the group, on the bootstrap member and while it is blank; the same formation again is done already.
 pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {

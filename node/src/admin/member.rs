@@ -8,11 +8,11 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     data_dir::{DataDir, Identity},
-    health::Health,
     log::Wal,
+    net::tls::TlsDirectory,
     raft::Group,
     state::Views,
-    tls::TlsDirectory,
+    telemetry::health::Health,
 };
 
 /// What the admin port speaks of. Cheap to clone.

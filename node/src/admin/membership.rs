@@ -14,8 +14,7 @@ use kvfleet_api::{
 
 use super::{failure, member::Member};
 use crate::{
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     raft::{Change, MembershipError, MembershipRefusal},
 };
 

@@ -32,9 +32,9 @@ use super::{
 };
 use crate::{
     data_dir::FORMAT,
-    metrics,
-    problem::{self, Failure},
-    tls::TlsDirectory,
+    net::tls::TlsDirectory,
+    protocol::problem::{self, Failure},
+    telemetry::metrics,
 };
 
 /// Where the outcome of a release goes: the new member's id, or why there is none.

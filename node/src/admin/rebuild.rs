@@ -7,7 +7,10 @@ use axum::{body::Bytes, extract::State, http::StatusCode};
 use kvfleet_api::{Code, admin::Rebuild};
 
 use super::{failure, member::Member};
-use crate::{data_dir::RebuildOrder, json, problem::Failure};
+use crate::{
+    data_dir::RebuildOrder,
+    protocol::{json, problem::Failure},
+};
 
 /// Leaves room for every later term, also as a JSON number.
 const HIGHEST_TERM: u64 = 1 << 52;

@@ -18,8 +18,8 @@ use super::{
     members, membership, rebuild, settings, shard, stats, tenants,
 };
 use crate::{
-    metrics,
-    problem::{self, Failure},
+    protocol::problem::{self, Failure},
+    telemetry::metrics,
 };
 
 /// The longest body of an admin call: a tenant's configuration is under 2 KiB.

@@ -18,10 +18,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    connections::{Roster, Seat, Watched},
     http::looks,
     logging::Sample,
-    tls::TlsDirectory,
+    net::{
+        connections::{Roster, Seat, Watched},
+        tls::TlsDirectory,
+    },
 };
 
 /// How long a caller may take for the handshake, and for the head of a request.

@@ -5,10 +5,8 @@ use kvfleet_api::{Code, admin::Settings, v0_1};
 
 use super::{failure, member::Member};
 use crate::{
-    caller,
     config::LogLevel,
-    json,
-    problem::Failure,
+    protocol::{caller, json, problem::Failure},
     state::{Command, Response},
 };
 

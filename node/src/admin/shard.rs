@@ -3,7 +3,7 @@
 use axum::extract::{Request, State};
 use kvfleet_api::{Code, admin::SHARD_HEADER, error::Outcome};
 
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 pub(super) async fn check(State(own): State<u32>, request: Request) -> Result<Request, Failure> {
     if request

@@ -5,7 +5,7 @@ use kvfleet_api::admin::LevelRange;
 use serde::Serialize;
 
 use super::member::{Member, storage_used};
-use crate::metrics;
+use crate::telemetry::metrics;
 
 /// The answer.
 #[derive(Clone, Debug, Serialize)]

@@ -14,10 +14,8 @@ use kvfleet_api::{
 
 use super::{failure, member::Member};
 use crate::{
-    caller,
     config::is_dns_label,
-    json,
-    problem::Failure,
+    protocol::{caller, json, problem::Failure},
     state::{Command, Response},
 };
 

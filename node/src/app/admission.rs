@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::{failure, shared::App};
 use crate::{
-    problem::Failure,
-    rates::Way,
+    limits::rate::Way,
+    protocol::problem::Failure,
     state::{Level, Refusal, ScanRange, Tenant, TenantId, View},
 };
 

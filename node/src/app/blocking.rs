@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::failure;
 use crate::{
-    problem::Failure,
-    shares::{Share, Shares},
+    limits::fair_share::{Share, Shares},
+    protocol::problem::Failure,
     state::TenantId,
     storage::StoreError,
 };

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{failure, many::Outcome, read::Counts, shared::App, write::ATTEMPTS};
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Operation, Refusal, Room, Tenant, Write},
 };
 

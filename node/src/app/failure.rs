@@ -6,9 +6,9 @@ use std::time::Duration;
 use kvfleet_api::{Code, error::Outcome};
 
 use crate::{
-    problem::Failure,
+    limits::rate::Over,
+    protocol::problem::Failure,
     raft::NotEverywhere,
-    rates::Over,
     state::{Refusal, Response},
     storage::StoreError,
 };

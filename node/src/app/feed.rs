@@ -21,11 +21,10 @@ use super::{
     shared::App,
 };
 use crate::{
-    history::{Follower, Full, Gone, Limits, Page, Recent},
-    problem::Failure,
+    changefeed::{Follower, Full, Gone, Limits, Page, Recent},
+    limits::{fair_share::Share, rate::Way},
+    protocol::problem::Failure,
     raft::{Begin, Lacking, ReadError},
-    rates::Way,
-    shares::Share,
     state::{Change, Changes, ValuePlace},
     storage::StoreError,
 };

@@ -18,7 +18,7 @@ use super::{
     write::ATTEMPTS,
 };
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     raft,
     state::{Answer, Command, Condition, Done, Kind, NewValue, Operation, Part, Record, Refusal, RequestId, Response, Ttl, Update, Write},
 };

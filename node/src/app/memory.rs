@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::failure;
 use crate::{
-    descriptors::Shares as Descriptors,
-    problem::Failure,
-    shares::{Full, Share, Shares},
+    limits::fair_share::{Full, Share, Shares},
+    protocol::problem::Failure,
+    runtime::descriptors::Shares as Descriptors,
     state::TenantId,
 };
 

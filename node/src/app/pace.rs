@@ -12,8 +12,8 @@ use super::{
     shared::App,
 };
 use crate::{
-    problem::Failure,
-    rates::Way,
+    limits::rate::Way,
+    protocol::problem::Failure,
     state::{TenantId, Write},
 };
 

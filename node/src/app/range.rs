@@ -15,7 +15,7 @@ use super::{
     shared::App,
 };
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     raft,
     state::{Command, Left, RangeDeleted, Response, TenantId},
 };

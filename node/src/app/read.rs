@@ -24,10 +24,9 @@ use super::{
     shared::App,
 };
 use crate::{
-    problem::Failure,
+    limits::{fair_share::Share, rate::Way},
+    protocol::problem::Failure,
     raft::{Barrier, ReadError, ReadPoint},
-    rates::Way,
-    shares::Share,
     state::{Collect, Ended, Reached, Record, ScanLimits, ScanRange, TenantId},
     storage::StoreError,
 };

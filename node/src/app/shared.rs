@@ -7,11 +7,13 @@ use tokio::time::Instant;
 
 use super::{blocking::Lanes, memory, sweep::Sweeps};
 use crate::{
-    history::Feeds,
-    problem::Failure,
+    changefeed::Feeds,
+    limits::{
+        fair_share::Shares,
+        rate::{Over, Standing, Way},
+    },
+    protocol::problem::Failure,
     raft::Group,
-    rates::{Over, Standing, Way},
-    shares::Shares,
     state::{TenantId, View, Views},
 };
 

@@ -26,7 +26,7 @@ use super::{
     failure,
 };
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     raft::{self, Group},
     state::{Bound, Command, Expired, Response, TenantId, View},
 };

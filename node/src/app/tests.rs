@@ -15,11 +15,11 @@ use crate::{
         Authenticator,
         tests::{CLUSTER, Signer, write_keys},
     },
-    history::{self, Bounds, Feeds},
+    changefeed::{self, Bounds, Feeds},
+    limits::fair_share::Share,
     log::{Directory, Disk, Options, Wal},
     peer::{Transport, TransportSettings},
     raft::{Group, GroupSettings},
-    shares::Share,
     state::{Command, Machine, Response, Supported, TenantId},
     storage::FjallStores,
 };
@@ -58,7 +58,7 @@ impl Member {
                 bytes: 64 << 20,
                 retention: None,
             };
-            let (history, feeds) = history::open(home.join("history"), bounds, Box::new(views.clone()), 0, 0);
+            let (history, feeds) = changefeed::open(home.join("history"), bounds, Box::new(views.clone()), 0, 0);
             machine.tell(Box::new(history));
             (wal, machine, views, feeds)
         });

@@ -16,7 +16,7 @@ use super::{
     sweep::Swept,
 };
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     raft,
     state::{Answer, Command, Condition, Deletion, Done, Operation, Put, Refusal, Response, Tenant, View, Written, checks},
 };

@@ -5,7 +5,7 @@ use axum::response::Response;
 use kvfleet_api::path;
 
 use super::request::call::Call;
-use crate::{problem::Failure, relay::Lasts};
+use crate::{http::relay::Lasts, protocol::problem::Failure};
 
 pub(super) async fn answer(call: &mut Call, route: &str, failure: Failure) -> Result<Response, Failure> {
     let Some(claims) = call.elsewhere.take() else {

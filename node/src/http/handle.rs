@@ -28,9 +28,11 @@ use super::{
     server::check_size,
 };
 use crate::{
-    metrics::{Observation, Requests},
-    otlp::Span,
-    problem::Failure,
+    protocol::problem::Failure,
+    telemetry::{
+        metrics::{Observation, Requests},
+        otlp::Span,
+    },
 };
 
 impl Port {

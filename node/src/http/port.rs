@@ -4,7 +4,12 @@ use std::sync::Arc;
 
 use axum::http::HeaderValue;
 
-use crate::{app::App, auth::Authenticator, metrics::Requests, otlp::Spans, relay::Relay};
+use crate::{
+    app::App,
+    auth::Authenticator,
+    http::relay::Relay,
+    telemetry::{metrics::Requests, otlp::Spans},
+};
 
 /// What the data port serves from. [`Port::answer`] answers a request.
 pub struct Port {

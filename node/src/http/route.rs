@@ -4,7 +4,7 @@
 use kvfleet_api::{Code, path};
 
 use super::request::key;
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// The longest name of a tenant.
 const LONGEST_NAME: usize = 63;

@@ -46,9 +46,11 @@ use socket::Socket;
 use streamed::Streamed;
 
 use crate::{
-    connections::{Activity, Roster, Seat, Watched},
-    relay::Forwarded,
-    tls::TlsDirectory,
+    http::relay::Forwarded,
+    net::{
+        connections::{Activity, Roster, Seat, Watched},
+        tls::TlsDirectory,
+    },
 };
 
 /// How long a request's head may take, and how long a connection may be idle: hyper has one clock for both. Above the 60 s that load

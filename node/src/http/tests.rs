@@ -44,9 +44,9 @@ use serde_json::Value;
 use super::Port;
 use crate::{
     app::tests::{LIMIT, Member},
-    metrics::Requests,
-    relay::Relay,
+    http::relay::Relay,
     state::Level,
+    telemetry::metrics::Requests,
 };
 
 pub(super) struct Answer {

@@ -6,7 +6,7 @@ use axum::Router;
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::ports::{Port, PortError};
-use crate::{admin, tls::TlsDirectory};
+use crate::{admin, net::tls::TlsDirectory};
 
 /// The port is served until this is dropped.
 pub(super) struct AdminPort {

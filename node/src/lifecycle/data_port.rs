@@ -9,13 +9,15 @@ use super::{error::LifecycleError, process::Process};
 use crate::{
     app::App,
     auth::Authenticator,
-    descriptors::Shares,
-    history::Feeds,
-    http::{self, Port, Server},
+    changefeed::Feeds,
+    http::{
+        self, Port, Server,
+        relay::{self, Relay},
+    },
+    net::tls::TlsDirectory,
     raft::Group,
-    relay::{self, Relay},
+    runtime::descriptors::Shares,
     state::Views,
-    tls::TlsDirectory,
 };
 
 /// Serves from here on, on the tenants' threads: the socket, every connection and every request.

@@ -16,13 +16,13 @@ use std::{
 use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
 
 use crate::{
-    history::Feeds,
+    changefeed::Feeds,
     http::Cut,
     logging,
-    metrics::{Figure, parts},
     peer::Transport,
     raft::{Group, Stall},
     storage::{self, Maintenance, Space, VolumeBudget},
+    telemetry::metrics::{Figure, parts},
 };
 
 /// Interval between two measurements of the free space.

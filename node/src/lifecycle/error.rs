@@ -6,14 +6,14 @@ use super::ports::PortError;
 use crate::{
     auth::KeysError,
     data_dir::DataDirError,
-    descriptors::TooFewDescriptors,
     log::OpenError,
     migration::MigrationError,
+    net::tls::TlsError,
     peer::TransportError,
     raft::StartError,
+    runtime::descriptors::TooFewDescriptors,
     standalone::{certificates::CertificatesError, signing::SigningKeyError, tenants::TenantsFileError},
     storage::StoreError,
-    tls::TlsError,
 };
 
 /// A member that cannot start, or cannot go on. Its `Display` is for the last line of the log; the sources follow it.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use super::{disk_watch::DiskSpace, used::Used};
 use crate::{
     admin::Member,
-    metrics::{Figure, MemberFigures, parts},
+    http::relay::Relay,
     peer::Transport,
-    relay::Relay,
     storage::FlushWatch,
+    telemetry::metrics::{Figure, MemberFigures, parts},
 };
 
 /// From now on scrapes show these.

@@ -11,11 +11,10 @@ use tokio::{
 use super::{admin_port::AdminPort, disk_watch::DiskWatch, duties::Duties, error::LifecycleError, process::Process, temporary::Temporary};
 use crate::{
     admin::Member,
+    changefeed::Feeds,
     data_dir::DataDir,
-    history::Feeds,
-    http::Server,
+    http::{Server, relay::Relay},
     peer::Transport,
-    relay::Relay,
     storage::{Looking, MaintenanceGuard},
 };
 

@@ -7,8 +7,8 @@ use tokio::net::TcpListener;
 
 use crate::{
     config::Addresses,
-    connections::{self, Roster},
-    descriptors::Shares,
+    net::connections::{self, Roster},
+    runtime::descriptors::Shares,
 };
 
 /// A port that cannot be listened on.

@@ -9,12 +9,14 @@ use tokio::runtime::Handle;
 use super::{error::LifecycleError, plain_ports, ports::Ports};
 use crate::{
     config::Config,
-    descriptors,
-    health::{self, Health},
-    metrics::{self, MemberFigures, MetricSources, Requests},
-    otlp::{self, Spans},
+    net::tls::TlsDirectory,
     peer::{Transport, TransportError, TransportSettings},
-    tls::TlsDirectory,
+    runtime::descriptors,
+    telemetry::{
+        health::{self, Health},
+        metrics::{self, MemberFigures, MetricSources, Requests},
+        otlp::{self, Spans},
+    },
 };
 
 /// A process that has its sockets. Health and metrics port answer from here on.

@@ -25,11 +25,11 @@ use crate::{
     config::Mode,
     data_dir::{self, Cause, DataDir, Lock, Successor},
     http,
+    net::tls::TlsDirectory,
     peer::{Refusal, Reply, Request, Service, Transport},
-    problem::Failure,
+    protocol::problem::Failure,
     raft::{self, ReleaseAnswer, ReleaseRequest},
     standalone::discovery,
-    tls::TlsDirectory,
 };
 
 /// Between two questions to the leader.

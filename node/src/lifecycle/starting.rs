@@ -26,11 +26,11 @@ use crate::{
     admin,
     config::{Data, Mode},
     data_dir::{self, DataDir},
-    health::Health,
     migration::{self, Step},
+    net::tls::TlsDirectory,
     raft::{Group, GroupSettings},
     storage::{self, Maintenance},
-    tls::TlsDirectory,
+    telemetry::health::Health,
 };
 
 /// How long a starting member waits for another process to let go of the data directory: more than the default grace of a pod that is

@@ -11,9 +11,9 @@ use tokio::sync::mpsc;
 
 use super::error::LifecycleError;
 use crate::{
+    changefeed::{self, Feeds},
     config,
     data_dir::{self, DataDir},
-    history::{self, Feeds},
     log::{self, Wal},
     panics,
     state::{Level, Machine, Views},
@@ -55,11 +55,11 @@ pub(super) async fn open(
     // After the check: what does not fit the state is dropped.
     let (directory, view) = (data_dir.history(), views.latest());
     let owed = Box::new(views.clone());
-    let bounds = history::Bounds {
+    let bounds = changefeed::Bounds {
         bytes: history.bytes.unwrap_or(budget.history_bytes()),
         retention: history.retention,
     };
-    let opening = move || history::open(directory, bounds, owed, view.revision(), view.stamp_ms());
+    let opening = move || changefeed::open(directory, bounds, owed, view.revision(), view.stamp_ms());
     let (writer, feeds) = tokio::task::spawn_blocking(opening).await?;
     machine.tell(Box::new(writer));
     Ok(Stores {

@@ -36,7 +36,7 @@ impl Temporary {
 
     fn below(parent: &Path) -> std::io::Result<Temporary> {
         use std::os::unix::fs::DirBuilderExt;
-        let path = parent.join(format!("kvnode-{}", crate::problem::trace_id()));
+        let path = parent.join(format!("kvnode-{}", crate::protocol::problem::trace_id()));
         // Its owner's alone: it will hold private keys, and others can write beside it.
         std::fs::DirBuilder::new().mode(0o700).create(&path)?;
         Ok(Temporary(path))

@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
-use super::disk::{Disk, File};
-use super::record::Salt;
-use super::repair;
-use super::segment::{self, Header, Held, Name, Standing};
-use super::state;
-use crate::descriptors;
+use super::{
+    disk::{Disk, File},
+    record::Salt,
+    repair,
+    segment::{self, Header, Held, Name, Standing},
+    state,
+};
+use crate::runtime::descriptors;
 
 /// A file ready to become a segment.
 pub(super) struct Spare {

@@ -8,7 +8,7 @@ use fjall::{Database, KeyspaceCreateOptions};
 
 use super::row;
 use crate::{
-    descriptors::Shares,
+    runtime::descriptors::Shares,
     state::keys,
     storage::{FjallStores, Keyspace, Row, StoreError},
 };

@@ -15,10 +15,12 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use super::{own::Own, session};
 use crate::{
-    connections::{Roster, Seat},
-    descriptors::Shares,
     logging::Sample,
-    tls::TlsDirectory,
+    net::{
+        connections::{Roster, Seat},
+        tls::TlsDirectory,
+    },
+    runtime::descriptors::Shares,
 };
 
 /// How long a caller may take to show its certificate.

@@ -24,7 +24,7 @@ use super::{
     frame::{self, Header, Kind, Method},
     hello::{self, Hello},
 };
-use crate::tls::TlsDirectory;
+use crate::net::tls::TlsDirectory;
 
 const CLUSTER: ClusterId = ClusterId::from_bytes([0x5c; 16]);
 /// The member under test.

@@ -15,7 +15,7 @@ use super::{
     lane::Lane,
     link::{Caller, Dialed, Dialer, Open},
 };
-use crate::tls::TlsDirectory;
+use crate::net::tls::TlsDirectory;
 
 /// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
 const RESOLVE_AGAIN: Duration = Duration::from_millis(100);

@@ -35,7 +35,10 @@ use super::{
     states::PeerStates,
     tls_dialer::TlsDialer,
 };
-use crate::{connections, runtime, tls::TlsDirectory};
+use crate::{
+    net::{connections, tls::TlsDirectory},
+    runtime,
+};
 
 /// Why the transport cannot start.
 #[derive(Debug, thiserror::Error)]

@@ -27,10 +27,10 @@ use super::{
     settings::GroupSettings,
 };
 use crate::{
+    limits::rate::Rates,
     log::Wal,
     peer::{PeerAddress, Transport},
-    rates::Rates,
-    recency::Recency,
+    raft::lru::Recency,
     state::Views,
 };
 

@@ -17,7 +17,7 @@ use super::{
     engine::encoding::{Body, HistoryAnswer, HistoryCall},
 };
 use crate::{
-    history::{Feeds, Gone, Limits, pack, unpack},
+    changefeed::{Feeds, Gone, Limits, pack, unpack},
     peer::{Lane, Method},
     runtime,
     state::{Changes, TenantId},

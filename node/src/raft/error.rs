@@ -4,7 +4,7 @@ use std::io;
 
 use kvfleet_api::error::Outcome;
 
-use crate::{rates::Over, state::Level, storage::StoreError};
+use crate::{limits::rate::Over, state::Level, storage::StoreError};
 
 /// The largest command, encoded: the values of the largest batch, and a quarter as much for keys and metadata. A frame holds one.
 pub(super) const COMMAND_BYTES: usize = 20 << 20;

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     peer::{Lane, Method},
-    recency::{Pool, Read, Wanted},
+    raft::lru::{Pool, Read, Wanted},
     runtime,
     state::{Room, TenantId},
 };

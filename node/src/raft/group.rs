@@ -34,11 +34,11 @@ use super::{
     write::{inflow::Cost, wait_for_all::wait_for_all},
 };
 use crate::{
-    history::Feeds,
+    changefeed::Feeds,
+    limits::rate::{Rates, Way},
     log::Wal,
     peer::Transport,
-    rates::{Rates, Way},
-    recency::Wanted,
+    raft::lru::Wanted,
     runtime,
     state::{Changes, Command, Level, Machine, Response, Room, TenantId, Views, snapshot::Origin},
     storage::{Store, StoreError},

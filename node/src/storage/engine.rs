@@ -18,7 +18,7 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
     tree_usage::TreeUsage,
 };
-use crate::descriptors::Shares;
+use crate::runtime::descriptors::Shares;
 
 /// Beyond it a read goes to the files' pages. It is no bound on resident memory when values are large.
 const BLOCK_CACHE_BYTES: u64 = 16 << 20;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::keyspace::Keyspace;
-use crate::descriptors;
+use crate::runtime::descriptors;
 
 /// Why the rows cannot be read or written.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_node::descriptors;
 use rustix::net::{AddressFamily, SocketType, bind, connect, ipproto, socket, sockopt};
 
 use crate::{
@@ -21,6 +20,7 @@ use crate::{
     member::{DEV, Member, PATIENCE, eventually_within},
     time_limit,
 };
+use kvfleet_node::runtime::descriptors;
 
 /// What a member may open in these tests: more than it needs, and less than the strangers are.
 const DESCRIPTORS: &str = "1024";

@@ -3,6 +3,16 @@
 //!
 //! In: the tenant as placed. Out: [`CredentialsState`]. Absent: anyone else's Secret, which is never written over nor deleted.
 
+pub mod adoption;
+pub mod binding;
+pub mod loads;
+pub mod objects;
+pub mod place;
+pub mod rotation;
+pub mod route;
+pub mod signers;
+pub mod unsupported;
+
 use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{
     Api, Resource, ResourceExt,
@@ -13,15 +23,11 @@ use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
-    adoption::adopt_secret,
-    basis::Basis,
-    fetch::Fetched,
     names::Names,
     notes::KnownSecret,
-    objects::{Credentials, secret},
-    outcome::{Acceptance, CredentialsState, Outcome},
-    rotation,
+    observe::{basis::Basis, fetch::Fetched},
     shared::Shared,
+    status::outcome::{Acceptance, CredentialsState, Outcome},
 };
 use crate::{
     error::{Error, chain},
@@ -31,6 +37,8 @@ use crate::{
         key::key,
     },
 };
+use adoption::adopt_secret;
+use objects::{Credentials, secret};
 
 /// Writes the credentials of a tenant that has its place, also where only an earlier generation was taken. A pause lets nothing through.
 pub async fn apply(fetched: &Fetched<'_>, outcome: &mut Outcome, known: &mut KnownSecret) {

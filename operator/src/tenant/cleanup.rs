@@ -1,7 +1,10 @@
 //! The end of a Tenant that carries the finalizer: its data and its credentials go before it does.
 //!
 //! In: a Tenant that is being deleted. Out: nothing of it is left, then the finalizer is lifted. It looks at less than a reconciliation
-//! does, so that a spec which is refused can still be deleted. Absent: Tenants without the finalizer, which [`super::survey`] releases.
+//! does, so that a spec which is refused can still be deleted. Absent: Tenants without the finalizer, which [`super::resync::survey`] releases.
+
+pub mod finalizer;
+pub mod orphan;
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +14,11 @@ use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy
 
 use super::{
     apply::remove_secret,
-    basis::Basis,
-    fetch::{Group, fetch},
-    finalizer,
     names::Names,
+    observe::{
+        basis::Basis,
+        fetch::{Group, fetch},
+    },
     shared::Shared,
     status::write_deleting,
 };

@@ -3,18 +3,18 @@
 use std::{collections::HashSet, sync::Arc};
 
 use super::{
-    binding::Bindings,
-    consent::Consents,
-    figures::Figures,
-    loads::Loads,
-    signers::Signers,
-    standing::{Awaited, Standings},
-    turns::Turns,
+    apply::{binding::Bindings, loads::Loads, signers::Signers},
+    observe::{
+        consent::Consents,
+        standing::{Awaited, Standings},
+    },
+    status::figures::Figures,
 };
 use crate::runtime::{
     context::Context,
     key::{Key, reference},
     locked::Locked,
+    turns::Turns,
 };
 
 pub struct Shared {

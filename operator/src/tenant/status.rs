@@ -3,6 +3,11 @@
 //! In: what a reconciliation found. Out: status, one pure function per condition, written only when it differs; an event when the Tenant
 //! becomes ready, or is held back by something that a person can change. Absent: figures that move with traffic: usage goes in steps.
 
+pub mod figures;
+pub mod metrics;
+pub mod outcome;
+pub mod token_events;
+
 use std::time::{Duration, Instant};
 
 use k8s_openapi::{
@@ -27,14 +32,13 @@ use serde_json::json;
 use super::{
     names::Names,
     notes::{Notes, version},
-    outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
-    rejection::Rejection,
-    token_events,
+    validate::rejection::Rejection,
 };
 use crate::{
     error::{Error, Kind},
     runtime::{context::Context, memory::Memory},
 };
+use outcome::{Acceptance, CredentialsState, Outcome, Progress, Report};
 
 /// After this many failures in a row, some 300 ms, status tells of what the next try may yet mend: a RoleBinding that has not reached the
 /// authorizer, an object that has changed since it was read.

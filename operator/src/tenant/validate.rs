@@ -3,17 +3,18 @@
 //! In: the Tenant, its cluster and the Tenants that want the same name. Out: [`Validated`], the only thing that the later steps know of the
 //! spec, or a [`Rejection`]. Absent: what only the log can say: whether the name is free.
 
+pub mod rejection;
+pub mod resolve;
+
 use std::sync::Arc;
 
 use kube::ResourceExt;
 use kvfleet_api::tenant::TenantLimits;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::{
-    names::{Names, owner},
-    rejection::Rejection,
-    resolve::resolve,
-};
+use super::names::{Names, owner};
+use rejection::Rejection;
+use resolve::resolve;
 
 /// A Tenant that may be placed.
 #[derive(Clone, Debug, PartialEq, Eq)]

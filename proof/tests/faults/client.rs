@@ -14,7 +14,7 @@ use serde_json::json;
 
 /// The example runs here too.
 #[allow(dead_code, reason = "its main() is for people")]
-#[path = "../../../client/examples/tour.rs"]
+#[path = "../../../clients/rust/examples/tour.rs"]
 mod tour;
 
 /// For a call with all its repetitions: a new group may still be raising its level.

@@ -22,7 +22,7 @@ use hyper::body::{Frame, SizeHint};
 use kvfleet_api::Code;
 use serde::Serialize;
 
-use crate::{problem::Failure, shares::Share};
+use crate::{limits::fair_share::Share, protocol::problem::Failure};
 
 /// The bytes of a piece. The first one grows from less: most pages are small.
 const PIECE: usize = 64 << 10;
@@ -170,7 +170,7 @@ mod tests {
     use hyper::body::Body as _;
 
     use super::*;
-    use crate::{shares::Shares, state::TenantId};
+    use crate::{limits::fair_share::Shares, state::TenantId};
 
     #[tokio::test]
     async fn a_page_comes_whole_and_gives_back_its_share_when_it_is_sent() {

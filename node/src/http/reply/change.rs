@@ -6,8 +6,7 @@ use std::io::Write;
 use super::item::{self, Length, Part};
 use crate::{
     http::time,
-    json::OneLine,
-    problem::Failure,
+    protocol::{json::OneLine, problem::Failure},
     state::{Change, ChangeKind, Record},
 };
 

@@ -23,7 +23,7 @@ use zstd_safe::{CCtx, CParameter, InBuffer, OutBuffer, zstd_sys::ZSTD_EndDirecti
 use crate::{
     app::{FREE_BYTES, Memory},
     http::request::{coding::Coding, kind::media_type},
-    shares::Share,
+    limits::fair_share::Share,
 };
 
 /// What is shorter fits into one packet as it is.
@@ -253,7 +253,7 @@ mod tests {
     use std::io::Read;
 
     use super::*;
-    use crate::{shares::Shares, state::TenantId};
+    use crate::{limits::fair_share::Shares, state::TenantId};
 
     fn answer(media: &'static str, body: impl Into<Body>) -> Response {
         let mut response = Response::new(body.into());

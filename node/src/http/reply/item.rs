@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::{
     http::time,
-    json::{self, OneLine},
+    protocol::json::{self, OneLine},
     state::{Kind, Listed, Record},
 };
 

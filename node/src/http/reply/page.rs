@@ -11,7 +11,7 @@ use super::{
     item::{self, Part},
 };
 use crate::{
-    shares::Share,
+    limits::fair_share::Share,
     state::{Collect, Header, Record},
 };
 

@@ -8,7 +8,7 @@ use kvfleet_api::{Code, Problem, call::allow};
 
 use crate::{
     http::request::{call::Call, condition},
-    problem,
+    protocol::problem,
 };
 
 /// The usual advice, to read again, would loop forever behind a proxy that weakens every tag.

@@ -10,7 +10,7 @@ use axum::{
 
 use crate::{
     http::request::call::{Call, claims},
-    rates::{Left, Standing},
+    limits::rate::{Left, Standing},
 };
 
 /// Counts the bytes of the request and of its answer (`sent`: before they are compressed), and tells of the rate where that is due.

@@ -19,8 +19,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{coding::Coding, decoder::Decoder};
 use crate::{
     app::{FREE_BYTES, Memory},
-    problem::Failure,
-    shares::Share,
+    limits::fair_share::Share,
+    protocol::problem::Failure,
 };
 
 /// How long a body may take to come.
@@ -323,7 +323,7 @@ mod tests {
     use futures::StreamExt;
 
     use super::*;
-    use crate::{shares::Shares, state::TenantId};
+    use crate::{limits::fair_share::Shares, state::TenantId};
 
     const SHORT: Patience = Patience {
         part: Duration::from_millis(100),

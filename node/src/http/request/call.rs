@@ -18,8 +18,8 @@ use crate::{
     app::{Counts, Principal, Reading, Seen},
     auth::{Authenticator, Rejection},
     http::port::Port,
-    problem::Failure,
-    rates::Way,
+    limits::rate::Way,
+    protocol::problem::Failure,
     state::TenantId,
 };
 

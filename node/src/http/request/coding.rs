@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::Code;
 
 use super::refuse;
-use crate::{accept, problem::Failure};
+use crate::protocol::{accept, problem::Failure};
 
 /// What bodies may be compressed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

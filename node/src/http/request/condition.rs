@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{headers, refuse};
 use crate::{
     app::{Action, App, Principal},
-    problem::Failure,
+    protocol::problem::Failure,
     state::Condition,
 };
 

@@ -9,7 +9,7 @@ use ring::digest::{Context, SHA256};
 
 use super::refuse;
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Reached, ScanRange},
 };
 

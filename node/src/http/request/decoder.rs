@@ -7,7 +7,7 @@ use kvfleet_api::Code;
 use zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer, get_error_name};
 
 use super::{coding::Coding, refuse};
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// The most bytes that are made at a time.
 pub(in crate::http) const PIECE: usize = 64 << 10;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kvfleet_api::{Code, tenant::bounds};
 
 use super::{query::Query, refuse};
-use crate::{http::time, problem::Failure, state::Ttl};
+use crate::{http::time, protocol::problem::Failure, state::Ttl};
 
 /// The wish of a write; `now_ms` is asked when a moment has to be weighed.
 pub(crate) fn of_write(query: &mut Query, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {

@@ -29,9 +29,8 @@ use crate::{
         route::{Resource, Route},
         time,
     },
-    json,
-    problem::Failure,
-    shares::Shares,
+    limits::fair_share::Shares,
+    protocol::{json, problem::Failure},
     state::{Command, Condition, Operation, Proposal, Reached, ScanRange, TenantId, Ttl, each_element},
 };
 

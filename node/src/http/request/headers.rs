@@ -4,7 +4,7 @@ use axum::http::{HeaderMap, HeaderName, Method, header};
 use kvfleet_api::header as kv;
 
 use super::refuse;
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// Refuses the standard headers that a write cannot ignore without losing data.
 ///

@@ -8,7 +8,7 @@ use kvfleet_api::{Code, header as kv};
 use ring::digest::{Context, SHA256};
 
 use super::{call::Call, canonical, headers, refuse};
-use crate::{problem::Failure, state::RequestId};
+use crate::{protocol::problem::Failure, state::RequestId};
 
 /// The longest key, bytes.
 const LONGEST: usize = 255;

@@ -8,7 +8,7 @@ use super::{
     query::{Query, escapes_are_whole},
     refuse,
 };
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// Everything but RFC 3986's unreserved characters and `/`.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');

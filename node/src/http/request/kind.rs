@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 
 use super::{headers, refuse};
 use crate::{
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Kind, each_element, number},
 };
 
@@ -34,7 +34,7 @@ impl Declared {
     pub(in crate::http) fn decode(&self, value: bytes::Bytes) -> Result<bytes::Bytes, Failure> {
         let names_utf16 = |media: &str| media.as_bytes().windows(6).any(|word| word.eq_ignore_ascii_case(b"utf-16"));
         if matches!(self.kind, Kind::Json | Kind::List) && !self.content_type.as_deref().is_some_and(names_utf16) {
-            return crate::json::to_utf8(value);
+            return crate::protocol::json::to_utf8(value);
         }
         Ok(value)
     }

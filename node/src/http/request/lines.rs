@@ -8,7 +8,11 @@ use super::{
     coding::Coding,
     decoder::Decoder,
 };
-use crate::{app::Memory, json::Transcoder, problem::Failure, shares::Share};
+use crate::{
+    app::Memory,
+    limits::fair_share::Share,
+    protocol::{json::Transcoder, problem::Failure},
+};
 
 /// How long a body may take to come: its next part as any other, all of it as long as a large tenant's takes.
 const PATIENCE: Patience = Patience {

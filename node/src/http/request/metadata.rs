@@ -11,7 +11,7 @@ use serde::{
 };
 
 use super::refuse;
-use crate::{json::invalid, problem::Failure};
+use crate::protocol::{json::invalid, problem::Failure};
 
 /// The metadata that a write sends.
 pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Vec<(String, String)>, Failure> {

@@ -23,8 +23,10 @@ use super::{
 };
 use crate::{
     app::batch_too_large,
-    json::{Object, invalid},
-    problem::Failure,
+    protocol::{
+        json::{Object, invalid},
+        problem::Failure,
+    },
     state::{Add, Check, Condition, Delete, End, NewValue, Operation, Pop, Push, Put, Ttl, Update, each_element},
 };
 

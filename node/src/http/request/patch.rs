@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::value::RawValue;
 
 use super::operations::there;
-use crate::json::Objects;
+use crate::protocol::json::Objects;
 
 /// Objects and lists inside each other that a patch may go into: each is a call on the stack.
 const DEPTH: usize = 128;

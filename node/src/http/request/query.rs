@@ -4,7 +4,7 @@
 use percent_encoding::percent_decode;
 
 use super::refuse;
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// The members that have not been taken yet.
 pub(in crate::http) struct Query {

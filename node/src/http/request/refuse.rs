@@ -2,7 +2,7 @@
 
 use kvfleet_api::Code;
 
-use crate::problem::Failure;
+use crate::protocol::problem::Failure;
 
 /// A query member or header that cannot be obeyed.
 pub(in crate::http) fn parameter(name: &str, detail: impl AsRef<str>) -> Failure {

@@ -4,7 +4,10 @@
 use std::ops::Range;
 
 use super::{query::Query, refuse};
-use crate::{http::time, json, problem::Failure};
+use crate::{
+    http::time,
+    protocol::{json, problem::Failure},
+};
 
 const FORM: &str = "write a moment in RFC 3339 (2026-01-31T12:00:00.25Z) or as a number (Unix milliseconds, not seconds)";
 const IN_SECONDS: &str = "the time is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::{otlp::Caller, problem};
+use crate::{protocol::problem, telemetry::otlp::Caller};
 
 /// An id that is made at most once, and only for requests that show it.
 pub(in crate::http) struct Trace {

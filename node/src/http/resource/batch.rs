@@ -25,8 +25,7 @@ use crate::{
             operations::{List, Sent, SentCheck},
         },
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::{Answer, Check, Done, Operation, Otherwise, Part, Refusal, RequestId, Write},
 };
 

@@ -14,9 +14,8 @@ use tokio::time::Instant;
 
 use super::scan::{MOST_BYTES, MOST_ITEMS, bounded};
 use crate::{
-    accept,
     app::{App, Feed, Handed, Since},
-    history::Limits,
+    changefeed::Limits,
     http::{
         reply::{
             body,
@@ -24,8 +23,8 @@ use crate::{
         },
         request::{call::Call, expiry, headers, query::Query, refuse, timestamp},
     },
-    problem::Failure,
-    shares::Share,
+    limits::fair_share::Share,
+    protocol::{accept, problem::Failure},
 };
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");

@@ -11,8 +11,7 @@ use crate::{
         reply::body,
         request::{call::Call, operations::Sum},
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
 };
 
 /// The longest body of this call: four numbers and a moment.

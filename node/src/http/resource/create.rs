@@ -19,8 +19,7 @@ use crate::{
         prefer::Returned,
         refuse, timestamp,
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::Refusal,
 };
 

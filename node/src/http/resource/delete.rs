@@ -9,7 +9,7 @@ use kvfleet_api::header as kv;
 use crate::{
     app::{Action, Keys, Verb, check_sizes},
     http::request::{call::Call, condition, headers, key, timestamp},
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Delete, Operation},
 };
 

@@ -8,7 +8,7 @@ use kvfleet_api::Code;
 
 use crate::{
     http::{reply::body, request::call::Call},
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 macro_rules! pages {

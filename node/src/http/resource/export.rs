@@ -27,10 +27,8 @@ use crate::{
             headers,
         },
     },
-    json::OneLine,
-    problem::Failure,
-    rates::Way,
-    shares::Share,
+    limits::{fair_share::Share, rate::Way},
+    protocol::{json::OneLine, problem::Failure},
     state::{Collect, Header, Reached, Record, ScanRange},
 };
 

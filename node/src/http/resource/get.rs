@@ -8,7 +8,6 @@ use kvfleet_api::{header as kv, record::Consistency};
 use tokio::time::Instant;
 
 use crate::{
-    accept,
     app::{Counts, Principal, Reading, key_not_found, precondition_failed},
     http::{
         reply::{
@@ -22,8 +21,8 @@ use crate::{
             headers, key, kind, metadata, refuse,
         },
     },
-    problem::Failure,
-    shares::Share,
+    limits::fair_share::Share,
+    protocol::{accept, problem::Failure},
     state::Record,
 };
 

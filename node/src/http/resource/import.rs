@@ -15,8 +15,7 @@ use crate::{
         reply::body,
         request::{call::Call, expiry, headers, lines::Lines, operations::import_line::SentRecord, refuse},
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::{Answer, Operation, Part, Refusal, TenantId, Write, list_text_limit},
 };
 

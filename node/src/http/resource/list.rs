@@ -11,8 +11,7 @@ use crate::{
         reply::{body, item},
         request::{call::Call, operations::SentChange},
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::{Done, list_text_limit},
 };
 

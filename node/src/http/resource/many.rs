@@ -21,9 +21,8 @@ use crate::{
             operations::{List, check_key},
         },
     },
-    json,
-    problem::Failure,
-    shares::Share,
+    limits::fair_share::Share,
+    protocol::{json, problem::Failure},
 };
 
 #[derive(Deserialize)]

@@ -11,7 +11,7 @@ use crate::{
         reply::{body, compressed},
         request::{call::Call, coding::Coding},
     },
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| openapi::document(env!("CARGO_PKG_VERSION")).to_string().into());

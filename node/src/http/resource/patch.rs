@@ -21,8 +21,7 @@ use crate::{
         prefer::Returned,
         refuse, timestamp,
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::{Kind, NewValue, Operation, Update},
 };
 

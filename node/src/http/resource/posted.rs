@@ -19,8 +19,7 @@ use crate::{
             key, kind, timestamp,
         },
     },
-    json,
-    problem::Failure,
+    protocol::{json, problem::Failure},
     state::{Condition, Done, Operation},
 };
 

@@ -18,7 +18,7 @@ use crate::{
         prefer::Returned,
         timestamp,
     },
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Kind, Operation, Put, list_text_limit},
 };
 

@@ -18,7 +18,7 @@ use crate::{
         reply::{body, page::FRAME},
         request::{call::Call, headers, refuse},
     },
-    problem::Failure,
+    protocol::problem::Failure,
     state::ScanRange,
 };
 

@@ -14,7 +14,7 @@ use crate::{
         },
         request::{call::Call, cursor, headers, query::Query, refuse},
     },
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Collect, Reached, Record, ScanRange},
 };
 

@@ -17,7 +17,7 @@ use crate::{
         reply::body,
         request::{call::Call, coding::Coding},
     },
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 /// Nothing is loaded from elsewhere, no script stands in the page, and no other page may show this one: a token is pasted here.

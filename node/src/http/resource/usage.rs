@@ -7,12 +7,11 @@ use axum::{
 use kvfleet_api::v0_1;
 
 use crate::{
-    caller,
     http::{
         reply::body,
         request::{call::Call, headers},
     },
-    problem::Failure,
+    protocol::{caller, problem::Failure},
 };
 
 pub(in crate::http) async fn usage(call: &mut Call, tenant: String) -> Result<Response, Failure> {

@@ -12,7 +12,7 @@ use crate::{
         request::{call::Call, headers},
         time,
     },
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 #[derive(Serialize)]

@@ -19,7 +19,7 @@ use crate::{
         },
         request::{call::Call, prefer::Returned},
     },
-    problem::Failure,
+    protocol::problem::Failure,
     state::{Done, Written},
 };
 

@@ -6,7 +6,7 @@ use axum::{
 };
 use kvfleet_api::Code;
 
-use crate::problem::{self, Failure};
+use crate::protocol::problem::{self, Failure};
 
 /// The longest path with query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four of them, and a cursor.
 const LONGEST_TARGET: usize = 32 << 10;

@@ -12,7 +12,7 @@ use std::{
 use hyper::rt::{Sleep, Timer};
 use tokio::time::Instant;
 
-use crate::connections::Activity;
+use crate::net::connections::Activity;
 
 /// How often a connection on which nothing happens is looked at: by so much later than hyper wants it may be closed.
 const LOOK: Duration = Duration::from_secs(15);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use crate::{connections::Watched, tls::TlsDirectory};
+use crate::net::{connections::Watched, tls::TlsDirectory};
 
 /// The type of a TLS record with a handshake (RFC 8446, 5.1). No HTTP method begins with it.
 const HANDSHAKE: u8 = 22;

@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use super::{head, request_body::BodyState};
-use crate::connections::Activity;
+use crate::net::connections::Activity;
 
 /// Input that is discarded at most: more than the largest body of any call but an import.
 const DRAIN_BYTES: u64 = 64 << 20;

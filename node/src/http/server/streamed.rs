@@ -10,7 +10,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 
-use crate::connections::Activity;
+use crate::net::connections::Activity;
 
 /// The body, and whom to tell.
 pub(super) struct Streamed {

@@ -156,9 +156,9 @@ async fn a_value_that_a_change_has_left_alone_comes_with_it() {
 async fn a_start_that_is_not_kept_is_gone() {
     let client = Client::new().await;
     let directory = tempfile::tempdir().unwrap();
-    let (mut history, feeds) = crate::history::open(
+    let (mut history, feeds) = crate::changefeed::open(
         directory.path().to_owned(),
-        crate::history::Bounds {
+        crate::changefeed::Bounds {
             bytes: 1 << 20,
             retention: None,
         },

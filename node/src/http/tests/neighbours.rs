@@ -6,7 +6,7 @@ use hyper::body::Body as _;
 use kvfleet_api::error::Outcome;
 
 use super::*;
-use crate::{shares::Share, state::TenantId, time_limit};
+use crate::{limits::fair_share::Share, state::TenantId, time_limit};
 
 const MIB: u64 = 1 << 20;
 

@@ -6,7 +6,7 @@ use kvfleet_api::tenant::RateLimit;
 use serde_json::json;
 
 use super::*;
-use crate::rates::Way;
+use crate::limits::rate::Way;
 
 /// So slow that a test sees what a burst leaves.
 const SLOW: RateLimit = RateLimit {

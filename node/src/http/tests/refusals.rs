@@ -164,8 +164,12 @@ async fn answers_are_counted_by_route_and_code() {
     client.put("a", "1").await;
     client.get("b").await;
     client.ask("GET /nowhere").await;
-    let registry = crate::metrics::registry(&client.port.requests, Vec::new(), &crate::metrics::MemberFigures::default());
-    let text = crate::metrics::exposition(&registry).unwrap();
+    let registry = crate::telemetry::metrics::registry(
+        &client.port.requests,
+        Vec::new(),
+        &crate::telemetry::metrics::MemberFigures::default(),
+    );
+    let text = crate::telemetry::metrics::exposition(&registry).unwrap();
     for labels in [
         r#"route="/api/v1/tenants/{tenant}/keys/{key}",method="PUT",status="201",code="""#,
         r#"route="/api/v1/tenants/{tenant}/keys/{key}",method="GET",status="404",code="key-not-found""#,

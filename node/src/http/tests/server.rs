@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::{connections::Roster, http::serve};
+use crate::{http::serve, net::connections::Roster};
 
 pub(super) struct Served {
     pub(super) client: Client,

@@ -14,11 +14,13 @@ use tokio::{net::TcpListener, time::timeout};
 use super::{Client, LIMIT, Port, Relay, Requests, protocol, representations, server::Served};
 use crate::{
     auth::tests::CLUSTER,
-    connections::Roster,
-    http::{Server, serve_with_members},
-    relay::{Addresses, Forwarded},
+    http::{
+        Server,
+        relay::{Addresses, Forwarded},
+        serve_with_members,
+    },
+    net::{connections::Roster, tls::TlsDirectory},
     standalone::certificates,
-    tls::TlsDirectory,
 };
 
 struct Shards {

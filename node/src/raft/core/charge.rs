@@ -6,7 +6,7 @@
 
 use super::Core;
 use crate::{
-    rates::{Over, Short, Way},
+    limits::rate::{Over, Short, Way},
     state::TenantId,
 };
 

@@ -28,6 +28,7 @@ use tokio::{
 
 use super::point::{ReadPoint, check_reads};
 use crate::{
+    limits::rate::{Over, Short},
     peer::{Lane, Method},
     raft::{
         core::{
@@ -38,7 +39,6 @@ use crate::{
         engine::encoding::{Barrier, Body, ReadAnswer, ReadCall, ReadsAnswer, Refused, Spent},
         error::ReadError,
     },
-    rates::{Over, Short},
     state::TenantId,
 };
 

@@ -7,7 +7,7 @@ use kvfleet_api::{Code, token::Claims};
 use super::fleet::{CLUSTER, Fleet, soon};
 use crate::{
     app::{App, Principal, Since},
-    history::{self, Bounds, Limits},
+    changefeed::{self, Bounds, Limits},
     raft::{Begin, Group, Lacking},
     state::{Change, ChangeKind, Changes, Keeper, TenantId},
 };
@@ -19,13 +19,13 @@ const ALL: Limits = Limits {
 };
 
 /// What a member has on its disk: changes from the first revision on, or from this one.
-fn keep(group: &Group, home: &std::path::Path, begin: u64, end: u64) -> (history::Writer, history::Feeds) {
+fn keep(group: &Group, home: &std::path::Path, begin: u64, end: u64) -> (changefeed::Writer, changefeed::Feeds) {
     let bounds = Bounds {
         bytes: 1 << 20,
         retention: None,
     };
     let owed = Box::new(group.parts.core.views.clone());
-    let (mut writer, feeds) = history::open(home.join("history"), bounds, owed, begin, begin * 1_000);
+    let (mut writer, feeds) = changefeed::open(home.join("history"), bounds, owed, begin, begin * 1_000);
     for revision in begin + 1..=end {
         let change = Change {
             tenant: TENANT,
@@ -111,7 +111,7 @@ async fn a_feed_of_a_replaced_member_misses_nothing() {
             let two = Limits { changes: 2, ..ALL };
             found.extend(revisions(&feed.next(two, soon(), Change::bytes).await?.changes));
         }
-        Ok::<_, crate::problem::Failure>(found)
+        Ok::<_, crate::protocol::problem::Failure>(found)
     };
     for since in [Since::Revision(0), Since::Time(2_000)] {
         let refused = follow(since).await.unwrap_err();

@@ -14,11 +14,11 @@ use super::{
 };
 use crate::{
     log::{Directory, Options, Wal},
+    net::tls::TlsDirectory,
     peer::{Transport, TransportSettings},
     raft::{Barrier, Change, Group, GroupSettings, ProposeError, ReadError, ReadPoint, StartError},
     state::{Done, Machine, Response, Supported, TenantId, View},
     storage::{FjallStore, FjallStores},
-    tls::TlsDirectory,
 };
 
 pub(super) const CLUSTER: ClusterId = ClusterId::from_bytes([0x7b; 16]);

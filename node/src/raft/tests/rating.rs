@@ -9,8 +9,8 @@ use super::{
     fleet::{Fleet, soon},
 };
 use crate::{
+    limits::rate::Way,
     raft::{Barrier, Cost, Group, ProposeError, ReadError},
-    rates::Way,
     state::{Command, Level, Response, TenantId},
 };
 

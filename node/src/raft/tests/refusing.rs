@@ -17,6 +17,7 @@ use super::{
     refused::refused,
 };
 use crate::{
+    net::tls::TlsDirectory,
     peer::{CallError, Lane, Method, PeerAddress, Refusal, Reply, Request, Service, Transport, TransportSettings},
     raft::{
         self, Admission, Change, JoinRequest, MembershipRefusal, ReleaseRequest,
@@ -26,7 +27,6 @@ use crate::{
         },
     },
     state::Supported,
-    tls::TlsDirectory,
 };
 
 async fn stranger(directory: &Path, cluster: ClusterId, shard: u32) -> Transport {

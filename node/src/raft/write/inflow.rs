@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use crate::{
-    shares::{Share, Shares},
+    limits::fair_share::{Share, Shares},
     state::{Command, TenantId},
 };
 

@@ -7,7 +7,11 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
 use super::{Sent, Verb, lifetime, plain, texts, there};
-use crate::{http::request::expiry, json::invalid, problem::Failure, state::Operation};
+use crate::{
+    http::request::expiry,
+    protocol::{json::invalid, problem::Failure},
+    state::Operation,
+};
 
 /// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other member takes effect or is refused.
 #[derive(Debug, Deserialize)]

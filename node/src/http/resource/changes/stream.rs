@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::{PATIENCE, text};
 use crate::{
     app::{Counts, Feed, Listing, PageLimits, Principal, Reading},
-    history::Limits,
+    changefeed::Limits,
     http::{
         port::Port,
         reply::{
@@ -25,9 +25,8 @@ use crate::{
         },
         request::call::{Call, claims},
     },
-    problem::Failure,
-    rates::Way,
-    shares::Share,
+    limits::{fair_share::Share, rate::Way},
+    protocol::problem::Failure,
     state::{Collect, Header, Record, ScanRange},
 };
 

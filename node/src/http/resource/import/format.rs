@@ -6,7 +6,7 @@ use serde::{Deserialize, de::IgnoredAny};
 
 use crate::{
     http::request::{headers, kind, lines::Lines, refuse},
-    problem::Failure,
+    protocol::problem::Failure,
 };
 
 /// Media types that tools use for one JSON document per line.

@@ -11,11 +11,11 @@ use super::{
     said::{Answer, Said},
 };
 use crate::{
+    limits::rate::Over,
     raft::{
         engine::types::{LogId, Types, Vote},
         error::ProposeError,
     },
-    rates::Over,
     state::{Level, Response},
 };
 

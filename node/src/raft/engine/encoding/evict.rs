@@ -1,7 +1,7 @@
 //! What the leader is told and asked of caches: which records were read on other members, and which may go for a write.
 
 use crate::{
-    recency::{self, Wanted},
+    raft::lru::{self, Wanted},
     state::{Room, TenantId},
 };
 
@@ -54,8 +54,8 @@ struct WantedField {
 }
 
 impl EvictCall {
-    pub(crate) fn new(patience_ms: u32, reads: Vec<recency::Read>, wanted: Option<Wanted>) -> Self {
-        let read = |recency::Read { tenant, key, revision }| ReadField {
+    pub(crate) fn new(patience_ms: u32, reads: Vec<lru::Read>, wanted: Option<Wanted>) -> Self {
+        let read = |lru::Read { tenant, key, revision }| ReadField {
             tenant: tenant.0,
             key,
             revision,
@@ -73,8 +73,8 @@ impl EvictCall {
         }
     }
 
-    pub(crate) fn parts(self) -> (Vec<recency::Read>, Option<Wanted>) {
-        let read = |ReadField { tenant, key, revision }| recency::Read {
+    pub(crate) fn parts(self) -> (Vec<lru::Read>, Option<Wanted>) {
+        let read = |ReadField { tenant, key, revision }| lru::Read {
             tenant: TenantId(tenant),
             key,
             revision,

@@ -12,13 +12,13 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderErro
 
 use super::*;
 use crate::{
+    limits::rate::Over,
     peer::{PeerAddress, golden},
     raft::{
         engine::types::{Data, Entry, Member, Membership, Payload, Types, log_id, vote},
         error::{MembershipError, MembershipRefusal, ProposeError},
+        lru::{self, Wanted},
     },
-    rates::Over,
-    recency::{self, Wanted},
     state::{Level, Room, TenantId},
 };
 
@@ -298,7 +298,7 @@ fn copies() -> Vec<Sample> {
 }
 
 fn caches() -> Vec<Sample> {
-    let read = |key: &str, revision| recency::Read {
+    let read = |key: &str, revision| lru::Read {
         tenant: TenantId(1),
         key: key.to_owned(),
         revision,

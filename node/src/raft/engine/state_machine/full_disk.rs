@@ -12,8 +12,8 @@ use std::{
 
 use super::{input::input, progress::Progress};
 use crate::{
-    descriptors,
     raft::engine::types::Entry,
+    runtime::descriptors,
     state::{Input, Machine, Response},
     storage::{Space, Store, StoreError, VolumeBudget},
 };

@@ -16,7 +16,7 @@ use super::{
     progress::Progress,
 };
 use crate::{
-    history,
+    changefeed,
     raft::{
         engine::types::{Data, Entry, Payload, log_id},
         tests::commands::{self, put_tenant},
@@ -244,11 +244,11 @@ fn changes_of_a_batch_that_finds_no_space_are_told_once() {
             (view.revision(), view.stamp_ms(), view.tenant("t").unwrap().id)
         };
         let directory = tempfile::tempdir().unwrap();
-        let bounds = history::Bounds {
+        let bounds = changefeed::Bounds {
             bytes: 1 << 30,
             retention: None,
         };
-        let (keeper, feeds) = history::open(
+        let (keeper, feeds) = changefeed::open(
             directory.path().to_owned(),
             bounds,
             Box::new(applying.views.clone()),
@@ -260,7 +260,7 @@ fn changes_of_a_batch_that_finds_no_space_are_told_once() {
         let entries: Vec<_> = (0..10).map(|n| entry(2 + n, put(&format!("k{n}"), 4 << 20))).collect();
         applying.apply(&entries);
         let follower = feeds.follow(tenant, 1).unwrap();
-        let all = history::Limits {
+        let all = changefeed::Limits {
             changes: 100,
             bytes: u64::MAX,
         };

@@ -1,0 +1,140 @@
+//! The admin client with members of earlier releases. The responses of 0.1.0 were recorded from its `kvnode`; `make test-compat-members`
+//! runs the members themselves.
+
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    net::TcpListener,
+    sync::mpsc,
+};
+
+use kvfleet_api::tenant::{Eviction, TenantLimits};
+use kvfleet_identity::{Authority, Role};
+use rustls::{ServerConnection, StreamOwned};
+use serde_json::{Value, json};
+
+use super::*;
+
+const MEMBERS: &str = include_str!("../../../../compat/0.1.0/client/responses/members.json");
+const TENANT: &str = include_str!("../../../../compat/0.1.0/client/responses/tenant.json");
+const SETTINGS: &str = include_str!("../../../../compat/0.1.0/client/responses/settings.json");
+const UNKNOWN_LIMIT: &str = include_str!("../../../../compat/0.1.0/client/responses/unknown-limit.json");
+
+/// Starts a member that sends these statuses and bodies in order. The receiver gets the bodies of the requests.
+fn member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {
+    let authority = Authority::create("one", None).unwrap();
+    let [own, operator] = [Role::Member, Role::Operator].map(|role| authority.issue(role.identity("one"), &[], None).unwrap());
+    let ca = authority.pair().certificate.as_bytes();
+    let material = TlsMaterial::from_pem(ca, own.certificate.as_bytes(), own.key.as_bytes()).unwrap();
+    let config = Arc::new(material.server("one", &[Role::Operator]).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, (sender, bodies)) = (listener.local_addr().unwrap(), mpsc::channel());
+    let responses: Vec<_> = responses.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
+    std::thread::spawn(move || {
+        for (status, response) in responses {
+            let session = ServerConnection::new(Arc::clone(&config)).unwrap();
+            let mut stream = BufReader::new(StreamOwned::new(session, listener.accept().unwrap().0));
+            let head: Vec<_> = (&mut stream)
+                .lines()
+                .map(Result::unwrap)
+                .take_while(|line| !line.is_empty())
+                .collect();
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let mut body = vec![0; length.unwrap_or(0)];
+            stream.read_exact(&mut body).unwrap();
+            let _ = sender.send(serde_json::from_slice(&body).unwrap_or_default());
+            let length = response.len();
+            let response = format!("HTTP/1.1 {status} Status\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{response}");
+            stream.get_mut().write_all(response.as_bytes()).unwrap();
+            stream.get_mut().flush().unwrap();
+        }
+    });
+    let tls = AdminTls {
+        ca_pem: ca.to_vec(),
+        cert_pem: operator.certificate.into(),
+        key_pem: operator.key.into(),
+    };
+    (AdminClient::new(&tls, "one").unwrap(), address, bodies)
+}
+
+fn part(response: &str, name: &str) -> Value {
+    serde_json::from_str::<Value>(response).unwrap()[name].take()
+}
+
+fn default_config() -> TenantConfig {
+    TenantConfig {
+        limits: TenantLimits::default(),
+        ..serde_json::from_value(part(TENANT, "config")).unwrap()
+    }
+}
+
+#[tokio::test]
+async fn a_report_of_0_1_0_predates_feature_levels() {
+    let newer = MEMBERS.replacen('{', r#"{"supportedLevels":{"lowest":1,"highest":1},"#, 1);
+    let (client, address, _) = member(&[(200, MEMBERS), (200, &newer)]);
+    assert!(client.members(address).await.unwrap().predates_feature_levels());
+    assert!(!client.members(address).await.unwrap().predates_feature_levels());
+}
+
+#[tokio::test]
+async fn a_member_of_0_1_0_gets_settings_in_its_own_form() {
+    let (client, address, bodies) = member(&[(200, SETTINGS)]);
+    let status = client.put_settings(address, &Settings::default()).await.unwrap();
+    assert_eq!(status.settings, Settings::default());
+    assert_eq!(bodies.recv().unwrap(), part(SETTINGS, "settings"));
+}
+
+#[tokio::test]
+async fn a_tenant_is_put_with_all_limits_and_then_in_the_form_of_0_1_0() {
+    let (client, address, bodies) = member(&[(400, UNKNOWN_LIMIT), (200, TENANT)]);
+    let status = client.put_tenant(address, "acme", &default_config()).await.unwrap();
+    assert_eq!(status.config, default_config());
+    assert_eq!(bodies.recv().unwrap()["limits"]["rateLimit"], json!(RateLimit::HIGHEST));
+    assert_eq!(bodies.recv().unwrap(), part(TENANT, "config"));
+}
+
+#[tokio::test]
+async fn a_newer_limit_is_never_dropped_for_a_member_of_0_1_0() {
+    let (client, address, bodies) = member(&[(400, UNKNOWN_LIMIT), (400, UNKNOWN_LIMIT)]);
+    let mut config = default_config();
+    (config.limits.eviction, config.limits.rate_limit) = (Eviction::LeastRecentlyUsed, RateLimit::DEFAULT_0_2);
+    let error = client.put_tenant(address, "acme", &config).await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::InvalidBody));
+    let mut wanted = part(TENANT, "config");
+    wanted["limits"]["eviction"] = json!("LeastRecentlyUsed");
+    wanted["limits"]["rateLimit"] = json!(RateLimit::DEFAULT_0_2);
+    assert_eq!(bodies.iter().last(), Some(wanted));
+}
+
+fn not_yet_supported() -> String {
+    json!(Problem::new(Code::NotYetSupported, "it needs feature level 3", "")).to_string()
+}
+
+fn sent_bursts(bodies: &mpsc::Receiver<Value>) -> Vec<u64> {
+    bodies
+        .try_iter()
+        .filter_map(|body| body["limits"]["rateLimit"]["burst"].as_u64())
+        .collect()
+}
+
+#[tokio::test]
+async fn a_new_group_of_0_2_0_gets_the_highest_rate_once_its_level_has_risen() {
+    let refusal = not_yet_supported();
+    let (client, address, bodies) = member(&[(501, &refusal), (200, SETTINGS), (501, &refusal), (200, TENANT)]);
+    client.put_tenant(address, "acme", &default_config()).await.unwrap();
+    assert_eq!(sent_bursts(&bodies), [1_000_000; 3]);
+}
+
+#[tokio::test]
+async fn a_held_group_of_0_2_0_gets_its_own_default_in_place_of_the_highest_rate_only() {
+    let (refusal, held) = (
+        not_yet_supported(),
+        SETTINGS.replace(r#""logLevel""#, r#""holdLevel":true,"logLevel""#),
+    );
+    let (client, address, bodies) = member(&[(501, &refusal), (200, &held), (200, TENANT), (501, &refusal)]);
+    let mut config = default_config();
+    client.put_tenant(address, "acme", &config).await.unwrap();
+    config.limits.rate_limit.burst = 7;
+    let error = client.put_tenant(address, "acme", &config).await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::NotYetSupported));
+    assert_eq!(sent_bursts(&bodies), [1_000_000, 2_000, 7]);
+}

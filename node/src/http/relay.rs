@@ -1,0 +1,196 @@
+//! Requests for tenants of other shards, forwarded to a member of theirs (docs/adr/0030).
+//!
+//! In: a request whose token is genuine and names another shard. Out: that shard's answer; both bodies are streamed. Absent: a table of
+//! routes, and every decision about the tenant: the member that answers checks the token again, and admits and counts the request.
+
+mod accounts;
+mod addresses;
+mod answer;
+mod connection;
+mod link;
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+pub use addresses::{Addresses, beside};
+use axum::{
+    body::Body,
+    extract::Request,
+    http::{Method, StatusCode, Uri, Version, header, request::Parts},
+    response::{IntoResponse, Response},
+};
+use hyper::body::Body as _;
+use kvfleet_api::{Code, error::Outcome, token::Claims};
+use tokio::sync::watch;
+
+use self::{accounts::Accounts, answer::Answer, connection::greeting, link::Links};
+use crate::{limits::fair_share::Shares, net::tls::TlsDirectory, protocol::problem::Failure, telemetry::metrics::Figure};
+
+/// Members that one request is offered to.
+const ATTEMPTS: usize = 3;
+
+/// Among the extensions of a request that came from a member, which has shown its certificate.
+#[derive(Clone, Copy, Debug)]
+pub struct Forwarded;
+
+/// When an answer ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lasts {
+    /// By itself.
+    UntilAnswered,
+    /// When this member goes, at the latest: a feed.
+    UntilClosed,
+}
+
+/// This member's way to the other shards.
+pub struct Relay {
+    shard: u32,
+    /// None for a member that knows of no other shard.
+    links: Option<Links>,
+    /// One for each request under way. Each has a connection with buffers of a fixed size, so this bounds memory too.
+    places: Arc<Shares>,
+    accounts: Accounts,
+    /// Requests that found no place.
+    refused: AtomicU64,
+    closed: watch::Sender<bool>,
+}
+
+impl Relay {
+    /// For a member of `shard` that may hold so many connections to the others.
+    pub fn new(shard: u32, others: Option<(Addresses, TlsDirectory)>, connections: usize) -> Arc<Self> {
+        let idle = connections / 5;
+        Arc::new(Relay {
+            shard,
+            links: others.map(|(addresses, tls)| Links::new(addresses, tls, idle)),
+            places: Shares::new((connections - idle) as u64),
+            accounts: Accounts::new(),
+            refused: AtomicU64::new(0),
+            closed: watch::Sender::new(false),
+        })
+    }
+
+    /// This member's own shard.
+    pub fn shard(&self) -> u32 {
+        self.shard
+    }
+
+    /// Tests whether a token with this `shard` claim is for this member's shard.
+    ///
+    /// An absent claim reads as 0. Release 0.1.0 wrote none on any shard, so a member that knows no other shard accepts it from a client.
+    pub fn is_own_shard(&self, claimed: u32, head: &Parts) -> bool {
+        claimed == self.shard || (claimed == 0 && self.links.is_none() && head.extensions.get::<Forwarded>().is_none())
+    }
+
+    /// For the metrics port.
+    pub fn figures(&self) -> [Figure; 2] {
+        let refused = self.refused.load(Ordering::Relaxed);
+        [
+            Figure::gauge("relay_requests", "Requests under way to other shards", self.places.held()),
+            Figure::counter("relay_refused", "Requests for other shards that found no place", refused),
+        ]
+    }
+
+    /// This member goes: the feeds that it forwards end, and other shards turn to another member.
+    pub fn close(&self) {
+        self.closed.send_replace(true);
+    }
+
+    /// The answer to a member that asks whether this one serves its shard; none for any other request.
+    pub fn greet(&self, head: &Parts, is_ready: impl FnOnce() -> bool) -> Option<Response> {
+        if head.extensions.get::<Forwarded>().is_none() || head.uri.path() != greeting(self.shard) {
+            return None;
+        }
+        let is_closed = *self.closed.borrow();
+        let status = if !is_closed && is_ready() {
+            StatusCode::NO_CONTENT
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        };
+        Some(status.into_response())
+    }
+
+    /// What the tenant's shard answers.
+    ///
+    /// # Errors
+    /// `overloaded`, `draining`; `no-leader` when that shard does not answer, with the outcome.
+    pub async fn forward(&self, claims: &Claims, head: &Parts, body: Body, lasts: Lasts) -> Result<Response, Failure> {
+        let shard = claims.shard;
+        if head.extensions.get::<Forwarded>().is_some() {
+            // An address has passed to a pod of another shard. One hop at most: no request can go round.
+            return Err(unanswered(shard, Outcome::NotApplied));
+        }
+        let Some(links) = &self.links else {
+            let detail = format!(
+                "the token is for shard {shard}, and this member knows only shard {}: send it to a member of its own",
+                self.shard
+            );
+            return Err(Failure::new(Code::TokenInvalid, detail));
+        };
+        let Some(place) = self.places.try_take(self.accounts.of(claims), 1) else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            let detail = "this member forwards too many requests of the tenant to its shard: make fewer at a time, then try again";
+            return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));
+        };
+        let is_repeatable = matches!(head.method, Method::GET | Method::HEAD) && body.is_end_stream();
+        let mut request = outgoing(head, body);
+        for _ in 0..ATTEMPTS {
+            let Some(link) = links.to(shard).await else { break };
+            let Some(mut connection) = link.connection().await else { continue };
+            let sent = tokio::select! {
+                sent = connection.sender.try_send_request(request) => sent.map_err(|mut error| error.take_message()),
+                () = link.lost() => Err(None),
+                () = self.ended(lasts) => return Err(Failure::new(Code::Draining, "this member is shutting down; try again: another one answers")),
+            };
+            request = match sent {
+                Ok(response) => return Ok(Answer::pass_on(response, link, connection, place, self.ended(lasts))),
+                // No byte of it was sent.
+                Err(Some(unsent)) => unsent,
+                Err(None) if is_repeatable => outgoing(head, Body::empty()),
+                Err(None) => return Err(unanswered(shard, Outcome::Unknown)),
+            };
+        }
+        Err(unanswered(shard, Outcome::NotApplied))
+    }
+
+    fn ended(&self, lasts: Lasts) -> impl Future<Output = ()> + Send + use<> {
+        let mut closed = self.closed.subscribe();
+        async move {
+            let _ = closed.wait_for(|closed| *closed && lasts == Lasts::UntilClosed).await;
+        }
+    }
+}
+
+/// The same request for the next connection, which has its own framing (RFC 9110, 7.6.1).
+fn outgoing(head: &Parts, body: Body) -> Request {
+    let mut headers = head.headers.clone();
+    for name in [
+        header::CONNECTION,
+        header::CONTENT_LENGTH,
+        header::EXPECT,
+        header::TE,
+        header::TRAILER,
+        header::TRANSFER_ENCODING,
+        header::UPGRADE,
+    ] {
+        headers.remove(name);
+    }
+    if body.size_hint().exact().is_none() {
+        headers.insert(header::TRANSFER_ENCODING, header::HeaderValue::from_static("chunked"));
+    }
+    let mut request = Request::new(body);
+    *request.method_mut() = head.method.clone();
+    *request.uri_mut() = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    *request.version_mut() = Version::HTTP_11;
+    *request.headers_mut() = headers;
+    request
+}
+
+fn unanswered(shard: u32, outcome: Outcome) -> Failure {
+    Failure::new(
+        Code::NoLeader,
+        format!("shard {shard}, which holds the tenant, does not answer; try again"),
+    )
+    .outcome(outcome)
+}

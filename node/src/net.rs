@@ -1,0 +1,4 @@
+//! Connection limits and TLS configuration, shared by all ports.
+
+pub mod connections;
+pub mod tls;

@@ -1,0 +1,115 @@
+//! JSON bodies, read strictly: an unknown member, a wrong type and a missing member are refused with a pointer to their place.
+
+mod encoding;
+mod interoperable;
+mod line;
+mod object;
+
+pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
+pub(crate) use interoperable::is_interoperable;
+use kvfleet_api::Code;
+pub(crate) use line::{OneLine, embeds_verbatim};
+pub(crate) use object::{Object, Objects};
+use serde::Deserialize;
+use serde_path_to_error::{Path, Segment};
+
+use crate::protocol::problem::Failure;
+
+/// The body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
+pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
+    let mut deserializer = serde_json::Deserializer::from_slice(body);
+    let refuse = |message: String, pointer: String| {
+        let failure = match std::str::from_utf8(body) {
+            Ok(_) => Failure::new(Code::InvalidBody, format!("the body is not what this call takes: {message}")),
+            Err(error) => encoding::not_utf8(error.valid_up_to()),
+        };
+        failure.pointer(pointer)
+    };
+    let value = serde_path_to_error::deserialize(Objects(&mut deserializer))
+        .map_err(|error| refuse(describe(error.inner(), body), pointer(error.path())))?;
+    deserializer.end().map_err(|error| refuse(describe(&error, body), String::new()))?;
+    Ok(value)
+}
+
+/// The parser's message, with the cause where it is one that people and tools often produce.
+fn describe(error: &serde_json::Error, body: &[u8]) -> String {
+    let line = body.split(|byte| *byte == b'\n').nth(error.line().saturating_sub(1));
+    let rest = line.and_then(|line| line.get(error.column().saturating_sub(1)..));
+    let cause = match rest.unwrap_or_default() {
+        _ if body.trim_ascii().is_empty() => return "it is empty; send a JSON document".to_owned(),
+        _ if !error.is_syntax() => return error.to_string(),
+        [b'N', b'a', b'N', ..] | [b'I', b'n', b'f', ..] => "JSON has no NaN or Infinity: write null or a string",
+        [b'/', b'/' | b'*', ..] | [b'#', ..] => "JSON has no comments: remove it",
+        [b'`', ..] => "remove the Markdown fence",
+        [b'\'', ..] | [0xe2, 0x80, 0x9c | 0x9d, ..] => "JSON needs straight double quotes",
+        _ => return error.to_string(),
+    };
+    format!("{error}; {cause}")
+}
+
+/// What a member at this place cannot mean.
+pub(crate) fn invalid(at: &str, detail: &str) -> Failure {
+    let named = if at.is_empty() { "the body" } else { at };
+    Failure::new(Code::InvalidBody, format!("{named}: {detail}")).pointer(at)
+}
+
+/// A JSON pointer (RFC 6901).
+fn pointer(path: &Path) -> String {
+    let segments = path.iter().filter_map(|segment| match segment {
+        Segment::Seq { index } => Some(format!("/{index}")),
+        Segment::Map { key } => Some(format!("/{}", key.replace('~', "~0").replace('/', "~1"))),
+        Segment::Enum { .. } | Segment::Unknown => None,
+    });
+    segments.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Bytes;
+
+    use super::*;
+    use kvfleet_api::tenant::{TenantConfig, TenantLimits};
+
+    fn config() -> serde_json::Value {
+        let limits = TenantLimits::default();
+        let config = TenantConfig {
+            uid: "u".into(),
+            owner: "apps/acme".into(),
+            generation: 1,
+            cluster_generation: 1,
+            credential_generation: 1,
+            previous_credential_issued_at: None,
+            limits,
+        };
+        serde_json::to_value(config).expect("serialises")
+    }
+
+    /// The pointer and the words about a configuration with this change.
+    fn refused(change: fn(&mut serde_json::Value)) -> (String, String) {
+        let mut value = config();
+        change(&mut value);
+        let body = Bytes::from(value.to_string());
+        let Failure(problem) = parse::<TenantConfig>(&body).expect_err("it is not acceptable");
+        (problem.pointer.unwrap_or_default(), problem.detail)
+    }
+
+    /// covers row 44
+    #[test]
+    fn the_place_of_a_bad_member_is_named() {
+        parse::<TenantConfig>(&Bytes::from(config().to_string())).expect("the whole configuration");
+
+        let (pointer, _) = refused(|value| value["limits"]["quotaStorage"] = "1Gi".into());
+        assert_eq!(pointer, "/limits/quotaStorage");
+        let (pointer, detail) = refused(|value| value["limits"]["quota"] = 1.into());
+        assert_eq!(pointer, "/limits/quota");
+        assert!(detail.contains("unknown field `quota`"), "{detail}");
+        let (_, detail) = refused(|value| drop(value.as_object_mut().expect("an object").remove("uid")));
+        assert!(detail.contains("missing field `uid`"), "{detail}");
+    }
+
+    #[test]
+    fn nothing_may_follow_the_body() {
+        let body = Bytes::from(format!("{}x", config()));
+        assert!(parse::<TenantConfig>(&body).is_err());
+    }
+}

@@ -1,0 +1,5 @@
+//! Health probes, Prometheus metrics and OpenTelemetry export.
+
+pub mod health;
+pub mod metrics;
+pub mod otlp;

@@ -1,0 +1,198 @@
+//! The health port: may this process live, may it be sent requests.
+//!
+//! In: a [`Health`] that the lifecycle sets. Out: `/livez`, `/readyz`, `/startupz`, 200 `ok` or a problem with the reason. Liveness never
+//! depends on peers, on the disk's contents or on Kubernetes: a process that can answer here is alive, and one that has met a storage
+//! failure ends by itself. Absent by design: every other path.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use arc_swap::ArcSwap;
+use axum::{
+    Router,
+    extract::State,
+    http::header::CACHE_CONTROL,
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use kvfleet_api::{Code, admin::MemberState};
+
+use crate::protocol::problem::{self, Failure};
+
+/// What the health port answers. A clone shows the same.
+#[derive(Clone)]
+pub struct Health {
+    standing: Arc<ArcSwap<Standing>>,
+}
+
+enum Standing {
+    Starting,
+    /// Ready as the group says at that moment, or not, with its reason.
+    Open {
+        ready: Box<dyn Fn() -> Result<(), String> + Send + Sync>,
+        /// See [`Health::provisioned`].
+        provisioned: AtomicBool,
+    },
+    /// Started and not ready, with the reason's code.
+    Away(Code, String),
+}
+
+impl Default for Health {
+    /// Alive, not started, not ready.
+    fn default() -> Self {
+        Health {
+            standing: Arc::new(ArcSwap::from_pointee(Standing::Starting)),
+        }
+    }
+}
+
+impl Health {
+    /// The data directory is open and every port listens; `ready` is asked at every `/readyz`.
+    pub fn started(&self, ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) {
+        self.standing.store(Arc::new(Standing::Open {
+            ready: Box::new(ready),
+            provisioned: AtomicBool::new(false),
+        }));
+    }
+
+    /// The feature level has settled and the configured tenants are in force. A started member is not ready before this.
+    pub fn provisioned(&self) {
+        if let Standing::Open { provisioned, .. } = &**self.standing.load() {
+            provisioned.store(true, Ordering::Release);
+        }
+    }
+
+    /// The data directory is being migrated. The member counts as started, so that no startup probe ends a long migration.
+    pub fn migrating(&self) {
+        let reason = "the member is migrating its data directory".to_owned();
+        self.standing.store(Arc::new(Standing::Away(Code::NoLeader, reason)));
+    }
+
+    /// The member goes away: it stays alive and started, and is not ready any more.
+    pub fn draining(&self) {
+        let reason = "the member is shutting down".to_owned();
+        self.standing.store(Arc::new(Standing::Away(Code::Draining, reason)));
+    }
+
+    /// The member cannot vouch for its data: it is alive and started, and not ready until it has been replaced.
+    pub fn quarantined(&self, reason: &str) {
+        let reason = format!("the member is quarantined: {reason}");
+        self.standing.store(Arc::new(Standing::Away(Code::Quarantined, reason)));
+    }
+
+    /// What a member whose group says `formed` tells of itself.
+    pub fn member_state(&self, formed: MemberState) -> MemberState {
+        match &**self.standing.load() {
+            Standing::Away(Code::Draining, _) => MemberState::Draining,
+            _ => formed,
+        }
+    }
+
+    /// What `/readyz` answers at this moment.
+    pub fn is_ready(&self) -> bool {
+        self.readiness().is_ok()
+    }
+
+    fn readiness(&self) -> Result<(), Failure> {
+        match &**self.standing.load() {
+            Standing::Starting => Err(starting()),
+            Standing::Open { ready, provisioned } => {
+                ready().map_err(|reason| Failure::new(Code::NoLeader, reason))?;
+                let waiting = || Failure::new(Code::NoLeader, "the member waits for the group's feature level and for its tenants");
+                provisioned.load(Ordering::Acquire).then_some(()).ok_or_else(waiting)
+            }
+            Standing::Away(code, reason) => Err(Failure::new(*code, reason)),
+        }
+    }
+}
+
+/// `/livez`, `/readyz`, `/startupz` and nothing else.
+pub fn router(health: Health) -> Router {
+    Router::new()
+        .route("/livez", get(async || ok()))
+        .route("/readyz", get(ready))
+        .route("/startupz", get(started))
+        .fallback(problem::route_not_found)
+        .method_not_allowed_fallback(problem::method_not_allowed)
+        .with_state(health)
+}
+
+async fn started(State(health): State<Health>) -> Result<Response, Failure> {
+    match &**health.standing.load() {
+        Standing::Starting => Err(starting()),
+        Standing::Open { .. } | Standing::Away(..) => Ok(ok()),
+    }
+}
+
+async fn ready(State(health): State<Health>) -> Result<Response, Failure> {
+    health.readiness().map(|()| ok())
+}
+
+fn ok() -> Response {
+    ([(CACHE_CONTROL, "no-store")], "ok\n").into_response()
+}
+
+fn starting() -> Failure {
+    Failure::new(Code::NoLeader, "the member is starting")
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{body::Body, http::Request};
+    use hyper::service::Service;
+    use hyper_util::service::TowerToHyperService;
+
+    use super::*;
+
+    async fn ask(health: &Health, path: &str) -> (u16, String) {
+        let request = Request::get(path).body(Body::empty()).expect("a request");
+        let answer = TowerToHyperService::new(router(health.clone()))
+            .call(request)
+            .await
+            .expect("a router does not fail");
+        let status = answer.status().as_u16();
+        let body = axum::body::to_bytes(answer.into_body(), 4096).await.expect("a short body");
+        (status, String::from_utf8_lossy(&body).into_owned())
+    }
+
+    #[tokio::test]
+    async fn a_member_is_alive_before_it_is_started_and_started_before_it_is_ready() {
+        let health = Health::default();
+        let led = Arc::new(AtomicBool::new(false));
+        assert_eq!(ask(&health, "/livez").await.0, 200);
+        assert_eq!(ask(&health, "/startupz").await.0, 503);
+        assert_eq!(ask(&health, "/readyz").await.0, 503);
+
+        let asked = Arc::clone(&led);
+        health.started(move || asked.load(Ordering::SeqCst).then_some(()).ok_or_else(|| "no leader".to_owned()));
+        assert_eq!(ask(&health, "/startupz").await.0, 200);
+        let (status, body) = ask(&health, "/readyz").await;
+        assert_eq!(status, 503);
+        assert!(body.contains(r#""code":"no-leader""#), "{body}");
+        led.store(true, Ordering::SeqCst);
+        assert_eq!(ask(&health, "/readyz").await.0, 503);
+        health.provisioned();
+        assert_eq!(ask(&health, "/readyz").await, (200, "ok\n".to_owned()));
+        assert_eq!(health.member_state(MemberState::Member), MemberState::Member);
+
+        health.draining();
+        let (status, body) = ask(&health, "/readyz").await;
+        assert_eq!(status, 503);
+        assert!(body.contains(r#""code":"draining""#), "{body}");
+        assert_eq!(ask(&health, "/livez").await.0, 200);
+        assert_eq!(ask(&health, "/startupz").await.0, 200);
+        assert_eq!(health.member_state(MemberState::Member), MemberState::Draining);
+    }
+
+    /// covers row 41
+    #[tokio::test]
+    async fn there_is_nothing_else() {
+        for path in ["/", "/metrics", "/livez/", "/admin/members"] {
+            let (status, body) = ask(&Health::default(), path).await;
+            assert_eq!(status, 404, "{path}");
+            assert!(body.contains("route-not-found"), "{body}");
+        }
+    }
+}

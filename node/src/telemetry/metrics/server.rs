@@ -1,0 +1,217 @@
+//! The registry and the metrics port.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    extract::State,
+    http::{
+        HeaderMap,
+        header::{ACCEPT, CONTENT_TYPE, VARY},
+    },
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use kvfleet_api::Code;
+use kvfleet_process_metrics::ProcessMetrics;
+use prometheus_client::{
+    encoding::{prometheus_text, text as open_metrics},
+    metrics::info::Info,
+    registry::Registry,
+};
+
+use super::{member::MemberFigures, ports, requests::Requests};
+use crate::{
+    net::connections::Roster,
+    protocol::{
+        accept,
+        problem::{self, Failure},
+    },
+};
+
+/// Everything that a scrape shows; names begin with `kvfleet_`, but for the process's own, which have names that every dashboard knows.
+pub fn registry(requests: &Requests, ports: Vec<Arc<Roster>>, member: &MemberFigures) -> Registry {
+    let connections = MemberFigures::default();
+    connections.show(move || ports::figures(&ports));
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(ProcessMetrics));
+    let own = registry.sub_registry_with_prefix("kvfleet");
+    own.register(
+        "build",
+        "The version of the program",
+        Info::new([("version", env!("CARGO_PKG_VERSION"))]),
+    );
+    requests.register(own);
+    own.register_collector(Box::new(connections));
+    own.register_collector(Box::new(member.clone()));
+    registry
+}
+
+/// The text of one scrape, in OpenMetrics.
+///
+/// # Errors
+/// Never with the collectors of this module: writing into a `String` does not fail.
+pub fn exposition(registry: &Registry) -> Result<String, std::fmt::Error> {
+    let mut text = String::new();
+    open_metrics::encode(&mut text, registry)?;
+    Ok(text)
+}
+
+/// `GET /metrics` and nothing else.
+pub fn router(registry: Arc<Registry>) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics))
+        .fallback(problem::route_not_found)
+        .method_not_allowed_fallback(problem::method_not_allowed)
+        .with_state(registry)
+}
+
+async fn metrics(State(registry): State<Arc<Registry>>, headers: HeaderMap) -> Response {
+    render(&registry, &headers)
+}
+
+/// Renders one scrape: as OpenMetrics if `Accept` prefers it or is absent, otherwise in the Prometheus text format.
+pub(crate) fn render(registry: &Registry, headers: &HeaderMap) -> Response {
+    let (media_type, text) = if !headers.contains_key(ACCEPT) || accept::prefers(headers, "application/openmetrics-text", "text/plain") {
+        ("application/openmetrics-text; version=1.0.0; charset=utf-8", exposition(registry))
+    } else {
+        let mut text = String::new();
+        let written = prometheus_text::encode(&mut text, registry);
+        (prometheus_text::CONTENT_TYPE, written.map(|()| text))
+    };
+    match text {
+        Ok(text) => ([(CONTENT_TYPE, media_type), (VARY, "accept")], text).into_response(),
+        Err(error) => Failure::new(Code::Internal, format!("the metrics cannot be written: {error}")).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use kvfleet_api::{
+        Code,
+        admin::{MemberState, Role},
+    };
+
+    use super::*;
+    use crate::{
+        log,
+        raft::{GroupStatus, SnapshotCounters},
+        state::Machine,
+        storage::FjallStores,
+        telemetry::metrics::{Figure, Observation, parts},
+    };
+
+    /// The figures of a member in this term, whose log has flushed so often.
+    fn member(term: u64, fsyncs: u64) -> MemberFigures {
+        let status = GroupStatus {
+            state: MemberState::Member,
+            role: Some(Role::Primary),
+            term,
+            leader: None,
+            members: Vec::new(),
+            last_log_index: Some(2 * term),
+            committed_index: None,
+            applied_index: None,
+            last_heartbeat_age: None,
+            clock_skew_ms: 0,
+            recovered: true,
+        };
+        let snapshots = SnapshotCounters {
+            purged_index: Some(9),
+            ..SnapshotCounters::default()
+        };
+        let log = log::Metrics {
+            fsyncs,
+            ..log::Metrics::default()
+        };
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = FjallStores::open(directory.path()).expect("a store");
+        let (_machine, views) = Machine::open(store).expect("a state machine");
+        shown([parts::raft(&status, &snapshots), parts::log(&log), parts::state(&views.latest())].concat())
+    }
+
+    fn shown(figures: Vec<Figure>) -> MemberFigures {
+        let member = MemberFigures::default();
+        member.show(move || figures.clone());
+        member
+    }
+
+    /// covers row 25
+    #[test]
+    fn a_scrape_shows_requests_errors_latency_and_the_member() {
+        let requests = Requests::default();
+        let observed = Observation {
+            route: "/keys/{key}",
+            method: "PUT",
+            status: 201,
+            code: None,
+            elapsed: Duration::from_micros(300),
+        };
+        requests.observe(observed);
+        requests.observe(Observation {
+            status: 403,
+            code: Some(Code::StorageQuotaExceeded),
+            ..observed
+        });
+        let text = exposition(&registry(&requests, vec![Roster::new("data", 7)], &member(7, 5))).expect("writing into a string");
+        for line in [
+            r#"kvfleet_http_requests_total{route="/keys/{key}",method="PUT",status="201",code=""} 1"#,
+            r#"kvfleet_http_requests_total{route="/keys/{key}",method="PUT",status="403",code="storage-quota-exceeded"} 1"#,
+            r#"kvfleet_http_request_duration_seconds_bucket{le="0.0005",route="/keys/{key}",method="PUT"} 2"#,
+            "kvfleet_raft_term 7",
+            "kvfleet_raft_is_leader 1",
+            "kvfleet_log_fsyncs_total 5",
+            "kvfleet_raft_purged_index 9",
+            "kvfleet_state_digest_index 0",
+            r#"kvfleet_state_digest_info{applied_index="0",digest="00000000000000000000000000000000"} 1"#,
+            r#"kvfleet_changes_total{kind="put"} 0"#,
+            r#"kvfleet_changes_total{kind="delete"} 0"#,
+            r#"kvfleet_changes_total{kind="expire"} 0"#,
+            r#"kvfleet_changes_total{kind="evict"} 0"#,
+            r#"kvfleet_connections{port="data"} 0"#,
+            r#"kvfleet_connections_limit{port="data"} 7"#,
+            r#"kvfleet_connections_shed_total{port="data"} 0"#,
+            "kvfleet_logging_lost_lines_total 0",
+            "# EOF",
+        ] {
+            assert!(text.lines().any(|found| found == line), "`{line}` is missing in:\n{text}");
+        }
+        assert!(text.contains("process_resident_memory_bytes "), "{text}");
+    }
+
+    /// covers row 25
+    #[test]
+    fn a_reader_gets_the_format_that_it_asks_for() {
+        let registry = registry(&Requests::default(), Vec::new(), &member(7, 5));
+        let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.2,*/*;q=0.1";
+        for (accept, media_type) in [
+            (Some(prometheus), "application/openmetrics-text; version=1.0.0; charset=utf-8"),
+            (Some("application/openmetrics-text;q=0"), "text/plain; version=0.0.4; charset=utf-8"),
+            (Some("*/*"), "text/plain; version=0.0.4; charset=utf-8"),
+            (None, "application/openmetrics-text; version=1.0.0; charset=utf-8"),
+        ] {
+            let headers = accept.map(|value| (ACCEPT, value.parse().expect("a value"))).into_iter().collect();
+            assert_eq!(render(&registry, &headers).headers()[CONTENT_TYPE], media_type, "{accept:?}");
+        }
+    }
+
+    /// Each new series costs the reader memory. Only `state_digest_info` has labels that change, with the applied index.
+    #[test]
+    fn the_series_of_a_member_stay_the_same_whatever_its_figures() {
+        let series = |figures: MemberFigures| {
+            let text = exposition(&registry(&Requests::default(), Vec::new(), &figures)).expect("a string");
+            let lines = text.lines().filter(|line| !line.starts_with('#'));
+            let names: Vec<String> = lines.filter_map(|line| Some(line.rsplit_once(' ')?.0.to_owned())).collect();
+            names
+        };
+        assert_eq!(series(member(1, 0)), series(member(7, 5)));
+    }
+
+    #[test]
+    fn a_member_that_is_not_open_yet_shows_no_raft_figures() {
+        let text = exposition(&registry(&Requests::default(), Vec::new(), &MemberFigures::default())).expect("writing into a string");
+        assert!(!text.contains("raft_term"), "{text}");
+    }
+}

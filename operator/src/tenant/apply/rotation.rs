@@ -1,0 +1,189 @@
+//! Which tokens of a tenant the members must accept now.
+//!
+//! In: the Tenant, what the log holds, and the time. Out: [`Tokens`], and when they change next. Every period counts from the moment at
+//! which the Secret got the token, so neither an operator that is down nor a Secret that cannot be written locks a program out. Absent:
+//! the members' clocks.
+
+use std::time::Duration;
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kvfleet_api::tenant::TenantStatus;
+use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
+
+use crate::tenant::names::is_own;
+
+const LONGEST_OVERLAP: Duration = Duration::from_secs(24 * 3_600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tokens {
+    pub generation: u64,
+    /// When the generation before was issued, while it is accepted too.
+    pub previous: Option<u64>,
+}
+
+impl Tokens {
+    pub fn of(stored: &TenantStatus) -> Self {
+        Tokens {
+            generation: stored.config.credential_generation,
+            previous: stored.config.previous_credential_issued_at,
+        }
+    }
+
+    fn only(generation: u64) -> Self {
+        Tokens {
+            generation,
+            previous: None,
+        }
+    }
+}
+
+/// `stored` is what the log has under the tenant's name, perhaps of a predecessor.
+pub fn wanted(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -> Tokens {
+    let least = tenant.spec.credentials.min_generation.unwrap_or(1);
+    let Some(stored) = stored else { return Tokens::only(least) };
+    let mut tokens = Tokens::of(stored);
+    let next = tokens.generation.saturating_add(1);
+    if !is_own(tenant, stored) || tokens.generation < least {
+        return Tokens::only(next.max(least));
+    }
+    if tokens.generation == least {
+        tokens.previous = None;
+    }
+    let Some(written) = written(tenant, stored) else { return tokens };
+    if written.previous_valid_until.as_ref().is_none_or(|until| until.0 <= now) {
+        tokens.previous = None;
+    }
+    if tokens.previous.is_none() && rotation(tenant, written).is_some_and(|due| due <= now) {
+        return Tokens {
+            generation: next,
+            previous: Some(stored.credential_issued_at),
+        };
+    }
+    tokens
+}
+
+/// What status says once the Secret holds the token of `stored`.
+pub fn delivered(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> CredentialsStatus {
+    let mut status = written(tenant, stored).cloned().unwrap_or_else(|| {
+        let overlap = period(tenant).map_or(LONGEST_OVERLAP, |period| (period / 2).min(LONGEST_OVERLAP));
+        CredentialsStatus {
+            generation: stored.config.credential_generation,
+            written_at: Time(now),
+            previous_valid_until: now.checked_add(overlap).ok().map(Time),
+        }
+    });
+    if stored.config.previous_credential_issued_at.is_none() {
+        status.previous_valid_until = None;
+    }
+    status
+}
+
+/// How long until the overlap ends, or else until the next rotation.
+pub fn next_change(tenant: &Tenant, written: &CredentialsStatus, now: Timestamp) -> Option<Duration> {
+    let until = written.previous_valid_until.as_ref().map(|until| until.0);
+    let due = until.or_else(|| rotation(tenant, written))?;
+    Some(Duration::try_from(due.duration_since(now)).unwrap_or_default())
+}
+
+/// None until the Secret has had the current token.
+fn written<'a>(tenant: &'a Tenant, stored: &TenantStatus) -> Option<&'a CredentialsStatus> {
+    let written = tenant.status.as_ref()?.credentials.as_ref();
+    written.filter(|written| written.generation == stored.config.credential_generation)
+}
+
+fn rotation(tenant: &Tenant, written: &CredentialsStatus) -> Option<Timestamp> {
+    written.written_at.0.checked_add(period(tenant)?).ok()
+}
+
+fn period(tenant: &Tenant) -> Option<Duration> {
+    tenant.spec.credentials.rotate_every.as_ref()?.get().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tenant::fixtures;
+
+    fn hour(hour: i64) -> Timestamp {
+        Timestamp::from_second(hour * 3_600).unwrap()
+    }
+
+    fn stored(generation: u64, previous: Option<u64>) -> TenantStatus {
+        let mut stored = fixtures::placed();
+        (stored.config.credential_generation, stored.config.previous_credential_issued_at) = (generation, previous);
+        stored.credential_issued_at = 77;
+        stored
+    }
+
+    /// Its Secret got the token of `stored` at hour 0.
+    fn tenant(credentials: &str, stored: &TenantStatus) -> Tenant {
+        let mut tenant = fixtures::tenant("name: acme, uid: u1", &format!("credentials: {{{credentials}}}"));
+        tenant.status.get_or_insert_default().credentials = Some(delivered(&tenant, stored, hour(0)));
+        tenant
+    }
+
+    #[test]
+    fn the_overlap_is_half_the_period_and_a_day_at_most() {
+        let second = stored(2, Some(5));
+        for (period, overlap) in [(10, 5), (720, 24)] {
+            let tenant = tenant(&format!("rotateEvery: {period}h"), &second);
+            let at = |time| wanted(&tenant, Some(&second), hour(time));
+            assert_eq!(at(overlap - 1), Tokens::of(&second));
+            assert_eq!(at(overlap), Tokens::only(2));
+            assert_eq!(at(period - 1), Tokens::only(2));
+            assert_eq!(at(period), Tokens::of(&stored(3, Some(77))));
+            let next = |stored| hour(1) + next_change(&tenant, &delivered(&tenant, stored, hour(1)), hour(1)).unwrap();
+            assert_eq!((next(&second), next(&stored(2, None))), (hour(overlap), hour(period)));
+        }
+        assert_eq!(wanted(&tenant("", &second), Some(&second), hour(99_999)), Tokens::only(2));
+    }
+
+    /// The operator stopped between the log and the Secret, for a long time.
+    #[test]
+    fn the_token_in_the_secret_is_never_revoked_by_time() {
+        let (tenant, second) = (tenant("rotateEvery: 10h", &stored(1, None)), stored(2, Some(5)));
+        assert_eq!(wanted(&tenant, Some(&second), hour(1_000)), Tokens::of(&second));
+        assert_eq!(
+            delivered(&tenant, &second, hour(1_000)).previous_valid_until,
+            Some(Time(hour(1_005)))
+        );
+    }
+
+    #[test]
+    fn a_revocation_has_no_overlap() {
+        let third = stored(3, Some(5));
+        for (least, expected) in [
+            (2, Tokens::of(&third)),
+            (3, Tokens::only(3)),
+            (4, Tokens::only(4)),
+            (9, Tokens::only(9)),
+        ] {
+            let tenant = tenant(&format!("minGeneration: {least}"), &third);
+            assert_eq!(wanted(&tenant, Some(&third), hour(1)), expected);
+            assert_eq!(wanted(&tenant, None, hour(1)), Tokens::only(least));
+        }
+    }
+
+    #[test]
+    fn members_accept_the_previous_token_during_the_overlap_only() {
+        for (generation, issued_at, during, after) in [
+            (3, 77, true, true),
+            (2, 5, true, false),
+            (2, 4, false, false),
+            (3, 76, false, false),
+            (1, 77, false, false),
+            (4, 77, false, false),
+        ] {
+            let accepts = |previous| stored(3, previous).config.accepts_token(77, generation, issued_at);
+            assert_eq!((accepts(Some(5)), accepts(None)), (during, after), "{generation} {issued_at}");
+        }
+        let body = serde_json::to_string(&stored(3, None).config).unwrap();
+        assert!(!body.contains("previous"), "an older member refuses unknown fields");
+    }
+
+    #[test]
+    fn a_successor_accepts_no_token_of_its_predecessor() {
+        let successor = fixtures::tenant("name: acme, uid: u2", "");
+        assert_eq!(wanted(&successor, Some(&stored(3, Some(5))), hour(0)), Tokens::only(4));
+    }
+}

@@ -1,0 +1,35 @@
+//! Explains why members of 0.1.0 refuse a Tenant: it has limits that were added later.
+
+use kvfleet_api::{Code, tenant::TenantLimits};
+use kvfleet_crds::conditions::Reason;
+
+use crate::{error::Error, tenant::validate::rejection::Rejection};
+
+/// The rejection of a Tenant with these limits, if `error` says that the members do not know one of them.
+pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<Rejection> {
+    let Error::Member { source, .. } = error else { return None };
+    if source.code() != Some(Code::InvalidBody) || !source.to_string().contains("unknown field") {
+        return None;
+    }
+    let defaults = TenantLimits::default();
+    let newer = [
+        ("limits.maxListLength", limits.max_list_length != defaults.max_list_length),
+        ("limits.maxBatchSize", limits.max_batch_size != defaults.max_batch_size),
+        (
+            "limits.maxBatchOperations",
+            limits.max_batch_operations != defaults.max_batch_operations,
+        ),
+        ("limits.maxFeeds", limits.max_feeds != defaults.max_feeds),
+        ("rateLimit", limits.rate_limit != defaults.rate_limit),
+        ("eviction", limits.eviction != defaults.eviction),
+    ];
+    let fields: Vec<&str> = newer.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| field).collect();
+    (!fields.is_empty()).then(|| Rejection {
+        reason: Reason::INVALID_SPEC,
+        message: format!(
+            "the members run kvnode 0.1.0, which cannot obey {}: leave that out of the Tenant and of the cluster's tenancy, or upgrade the \
+             members",
+            fields.join(", ")
+        ),
+    })
+}

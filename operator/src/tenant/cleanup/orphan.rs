@@ -1,0 +1,120 @@
+//! A tenant that the members serve, and whose Tenant is not in the cache: it is gone, or this operator cannot read it.
+//!
+//! In: what the log holds. Out: released when its Tenant is gone, suspended when the cluster no longer consents. A cache may lag behind, and
+//! access is not refused on a guess: the API server itself is asked. Absent: the end of a suspension, which needs the Tenant's spec.
+
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject},
+    runtime::reflector::ObjectRef,
+};
+use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
+use kvfleet_crds::{KvCluster, Tenant};
+use serde_json::Value;
+
+use crate::{
+    error::Error,
+    tenant::{
+        observe::{basis::confirm_cluster, members::Members},
+        shared::Shared,
+    },
+};
+
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Release,
+    Suspend,
+}
+
+/// # Errors
+/// [`Error::Kubernetes`]; [`Error::Member`]
+pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, stored: &TenantStatus) -> Result<(), Error> {
+    let Some(step) = step(shared, cluster, stored).await? else {
+        return Ok(());
+    };
+    // With a stale KvCluster the step is left to the next survey.
+    let Some(confirmed) = confirm_cluster(&shared.context, cluster).await? else {
+        return Ok(());
+    };
+    match step {
+        Step::Release => {
+            members.release(stored, confirmed).await?;
+            // A successor may have taken the tenant over since the check, and has to activate it again.
+            let owner = stored.config.owner.split_once('/');
+            let owner = owner.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
+            if let Some(successor) = owner.and_then(|owner| shared.context.caches.tenant(&owner)) {
+                shared.context.triggers.tenant(ObjectRef::from_obj(&*successor));
+            }
+        }
+        Step::Suspend => {
+            let mut config = stored.config.clone();
+            config.limits.access = Access::Suspended;
+            members.put(&stored.name, &config, confirmed).await?;
+            tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
+        }
+    }
+    Ok(())
+}
+
+/// A pause is waited out. A tenant of a namespace that is not watched is left as it is.
+async fn step(shared: &Shared, cluster: &KvCluster, stored: &TenantStatus) -> Result<Option<Step>, Error> {
+    let context = &shared.context;
+    let Some((namespace, name)) = stored.config.owner.split_once('/') else {
+        return Ok(None);
+    };
+    if cluster.spec.maintenance.paused || stored.state != TenantState::Active || !context.caches.knows_tenants(namespace) {
+        return Ok(None);
+    }
+    // Untyped, because the Tenant may hold a value that this operator cannot parse.
+    let api = Api::<DynamicObject>::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<Tenant>(&()));
+    let live = api.get_opt(name).await;
+    let live = live.map_err(Error::kubernetes(format!("read Tenant {namespace}/{name}")))?;
+    let live = live.filter(|live| live.metadata.deletion_timestamp.is_none());
+    let uid = Some(stored.config.uid.as_str());
+    let has_uid = |live: DynamicObject| {
+        live.metadata.uid.as_deref() == uid || live.data.pointer("/status/predecessorUid").and_then(Value::as_str) == uid
+    };
+    if !live.is_some_and(has_uid) {
+        return Ok(Some(Step::Release));
+    }
+    if stored.config.limits.access == Access::Suspended || shared.consents.ask(cluster, namespace).await?.is_ok() {
+        return Ok(None);
+    }
+    Ok(Some(Step::Suspend))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::{runtime::tests::context, tenant::fixtures::placed};
+
+    #[tokio::test]
+    async fn a_tenant_that_cannot_be_read_is_suspended_when_consent_is_withdrawn() {
+        let context = context(|_| {
+            (
+                200,
+                json!({ "metadata": { "uid": "u1" }, "status": { "predecessorUid": "inherited" } }),
+            )
+        });
+        context.caches.tenant_scopes()[0].listed.store(true, Ordering::Relaxed);
+        let shared = Shared::new(context);
+        for (from, uid, access, expected) in [
+            ("Same", "u1", Access::ReadOnly, Some(Step::Suspend)),
+            ("Same", "u1", Access::Suspended, None),
+            ("All", "u1", Access::ReadWrite, None),
+            ("All", "inherited", Access::ReadWrite, None),
+            ("All", "u0", Access::ReadWrite, Some(Step::Release)),
+        ] {
+            let metadata = json!({ "namespace": "storage", "name": "prod" });
+            let spec = json!({ "storage": { "size": "1Gi" }, "tenancy": { "allowedNamespaces": { "from": from } } });
+            let cluster = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
+            let mut stored = placed();
+            (stored.config.uid, stored.config.limits.access) = (uid.to_owned(), access);
+            assert_eq!(step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
+        }
+    }
+}

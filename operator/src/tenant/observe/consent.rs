@@ -1,0 +1,181 @@
+//! Whether a cluster allows the Tenants of a namespace.
+//!
+//! In: `tenancy.allowedNamespaces`, and a watch of the labels of namespaces. Out: consent, or a [`Rejection`] that says nothing about the
+//! cluster; and the Tenants to look at when labels change. Absent: the suspension, which is [`crate::tenant::apply::place`]'s.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use futures::StreamExt;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{
+    Api, ResourceExt,
+    core::{PartialObjectMeta, Selector, SelectorExt},
+    runtime::{reflector::ObjectRef, watcher::Event},
+};
+use kvfleet_crds::{KvCluster, cluster::FromNamespaces, conditions::Reason};
+use tokio::sync::Notify;
+
+use crate::{
+    error::{Error, chain},
+    runtime::{caches::tenants::cluster_of, context::Context, locked::Locked, watch},
+    tenant::validate::rejection::Rejection,
+};
+
+type Labels = BTreeMap<String, String>;
+
+/// Given, or refused.
+pub type Consent = Result<(), Rejection>;
+
+pub struct Consents {
+    context: Arc<Context>,
+    labels: Locked<HashMap<String, Labels>>,
+    /// Namespaces are watched from the first selector on: most fleets have none.
+    needed: Notify,
+}
+
+impl Consents {
+    pub fn new(context: Arc<Context>) -> Self {
+        Consents {
+            context,
+            labels: Locked::default(),
+            needed: Notify::new(),
+        }
+    }
+
+    /// By what is in memory.
+    pub fn is_given(&self, cluster: &KvCluster, namespace: &str) -> bool {
+        allows(cluster, namespace, self.labels.lock().get(namespace))
+    }
+
+    /// A refusal suspends a tenant, so one that rests on labels is confirmed by an uncached read.
+    ///
+    /// # Errors
+    /// [`Error::Kubernetes`]
+    pub async fn ask(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
+        if self.is_given(cluster, namespace) {
+            return Ok(Ok(()));
+        }
+        self.ask_live(cluster, namespace).await
+    }
+
+    /// By the labels that the API server has, where labels decide.
+    ///
+    /// # Errors
+    /// [`Error::Kubernetes`]
+    pub async fn ask_live(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
+        if allows(cluster, namespace, None) {
+            return Ok(Ok(()));
+        }
+        let reads_labels = self.context.config.watch_namespaces.is_empty();
+        if reads_labels && cluster.spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector {
+            self.needed.notify_one();
+            let api: Api<Namespace> = Api::all(self.context.client.clone());
+            let live = api.get_metadata(namespace).await;
+            let live = live.map_err(Error::kubernetes(format!("read the labels of namespace {namespace}")))?;
+            if allows(cluster, namespace, Some(live.labels())) {
+                return Ok(Ok(()));
+            }
+        }
+        let hint = match reads_labels {
+            true => "",
+            false => " (from: All, because an operator with watchNamespaces refuses from: Selector)",
+        };
+        Ok(Err(Rejection {
+            reason: Reason::NAMESPACE_NOT_ALLOWED,
+            message: format!(
+                "the KvCluster does not allow Tenants of namespace {namespace}: ask the team that runs it to allow the namespace in \
+                 spec.tenancy.allowedNamespaces{hint}"
+            ),
+        }))
+    }
+
+    /// Watches for as long as it is polled.
+    pub async fn run(&self) {
+        self.needed.notified().await;
+        let api: Api<PartialObjectMeta<Namespace>> = Api::all(self.context.client.clone());
+        let mut events = watch::events(api, watch::config()).boxed();
+        while let Some(event) = events.next().await {
+            match event {
+                Ok(Event::Init) => self.labels.lock().clear(),
+                Ok(Event::InitApply(namespace) | Event::Apply(namespace)) => self.note(&namespace.name_any(), namespace.labels()),
+                Ok(Event::Delete(namespace)) => drop(self.labels.lock().remove(&namespace.name_any())),
+                Ok(Event::InitDone) => {}
+                Err(error) => tracing::warn!(error = %chain(&error), "the watch of namespaces broke and is begun again"),
+            }
+        }
+    }
+
+    fn note(&self, namespace: &str, labels: &Labels) {
+        let before = self.labels.lock().insert(namespace.to_owned(), labels.clone());
+        if before.as_ref() == Some(labels) {
+            return;
+        }
+        for tenant in self.context.caches.tenants_in(namespace) {
+            if cluster_of(&tenant).0 != namespace {
+                self.context.triggers.tenant(ObjectRef::from_obj(&*tenant));
+            }
+        }
+    }
+}
+
+/// Labels that are not known match no selector, not even one that asks for the absence of a label.
+fn allows(cluster: &KvCluster, namespace: &str, labels: Option<&Labels>) -> bool {
+    if cluster.metadata.namespace.as_deref() == Some(namespace) {
+        return true;
+    }
+    let allowed = &cluster.spec.tenancy.allowed_namespaces;
+    match allowed.from {
+        FromNamespaces::Same => false,
+        FromNamespaces::All => true,
+        FromNamespaces::Selector => {
+            let selector = allowed.selector.clone().and_then(|selector| Selector::try_from(selector).ok());
+            selector.zip(labels).is_some_and(|(selector, labels)| selector.matches(labels))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(allowed: &str) -> KvCluster {
+        let spec = format!("{{storage: {{size: 1Gi}}, tenancy: {{allowedNamespaces: {{{allowed}}}}}}}");
+        serde_yaml::from_str(&format!("{{metadata: {{name: prod, namespace: storage}}, spec: {spec}}}")).unwrap()
+    }
+
+    #[test]
+    fn another_namespace_needs_consent() {
+        let labels = Labels::from([("team".to_owned(), "a".to_owned())]);
+        for (allowed, expected) in [
+            ("", false),
+            ("from: Same, selector: {}", false),
+            ("from: All", true),
+            ("from: Selector, selector: {}", true),
+            ("from: Selector, selector: {matchLabels: {team: a}}", true),
+            ("from: Selector, selector: {matchLabels: {team: b}}", false),
+            (
+                "from: Selector, selector: {matchExpressions: [{key: team, operator: NotIn, values: [a]}]}",
+                false,
+            ),
+        ] {
+            assert_eq!(allows(&cluster(allowed), "apps", Some(&labels)), expected, "{allowed}");
+            assert!(allows(&cluster(allowed), "storage", None), "{allowed}");
+        }
+    }
+
+    #[test]
+    fn what_is_not_known_gives_no_consent() {
+        let with = |operator| {
+            cluster(&format!(
+                "from: Selector, selector: {{matchExpressions: [{{key: a, operator: {operator}}}]}}"
+            ))
+        };
+        assert!(allows(&with("DoesNotExist"), "apps", Some(&Labels::new())));
+        assert!(!allows(&with("DoesNotExist"), "apps", None));
+        assert!(!allows(&with("Misspelt"), "apps", Some(&Labels::new())));
+        assert!(!allows(&cluster("from: Selector"), "apps", Some(&Labels::new())));
+    }
+}

@@ -1,0 +1,41 @@
+//! What a change of a credentials Secret means: one which is deleted or edited is put back at once.
+//!
+//! In: word from [`crate::runtime::secret_watch`]. Out: the Tenants to be looked at. Absent: the Secrets' data.
+
+use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::OwnerReference};
+use kube::{Resource, ResourceExt, core::PartialObjectMeta};
+use kvfleet_crds::Tenant;
+
+use crate::{
+    runtime::{key::key, secret_watch::Credentials},
+    tenant::shared::Shared,
+};
+
+impl Credentials for Shared {
+    fn listed(&self, namespace: &str) {
+        for tenant in self.context.caches.tenants_in(namespace) {
+            self.doubt_secret(&key(&*tenant));
+        }
+    }
+
+    fn changed(&self, namespace: &str, secret: &PartialObjectMeta<Secret>) {
+        let is_owner = |owner: &&OwnerReference| owner.controller == Some(true) && owner.kind == Tenant::kind(&());
+        if let Some(owner) = secret.owner_references().iter().find(is_owner) {
+            return self.doubt_secret(&(namespace.to_owned(), owner.name.clone()));
+        }
+        // The edit took its owner away.
+        for tenant in self.context.caches.tenants_in(namespace) {
+            if tenant
+                .status
+                .as_ref()
+                .is_some_and(|status| status.credentials_secret == secret.metadata.name)
+            {
+                self.doubt_secret(&key(&*tenant));
+            }
+        }
+    }
+
+    async fn forbidden(&self, namespace: &str) {
+        self.bindings.restore(namespace).await;
+    }
+}

@@ -1,0 +1,160 @@
+//! Each tenant's usage and limits as metrics.
+//!
+//! In: the cache and the last surveys, at a scrape. Out: up to eight series for each Tenant; one that is gone leaves none. Absent: requests: a
+//! scrape costs neither the API server nor a member anything.
+
+use std::{
+    fmt,
+    sync::{Arc, Weak},
+};
+
+use kvfleet_crds::{
+    Tenant,
+    conditions::{ConditionType, Reason, find, holds},
+    tenant::Eviction,
+};
+use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
+
+use super::figures::{Figure, Figures};
+use crate::{runtime::caches::tenants::cluster_of, tenant::shared::Shared};
+
+/// Name, help and value.
+type Gauge = (&'static str, &'static str, fn(&Figure) -> u64);
+
+const GAUGES: [Gauge; 5] = [
+    ("kvfleet_tenant_used_bytes", "Storage in use.", |figure| figure.used_bytes),
+    ("kvfleet_tenant_used_keys", "Keys in use.", |figure| figure.used_keys),
+    ("kvfleet_tenant_quota_bytes", "The storage quota.", |figure| figure.quota_bytes),
+    ("kvfleet_tenant_quota_keys", "The key quota.", |figure| figure.quota_keys),
+    ("kvfleet_tenant_limit_requests_per_second", "The rate limit.", |figure| {
+        figure.requests_per_second
+    }),
+];
+
+/// Name and help of a series that is 1 for the Tenants that match, and absent for the others.
+type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
+
+/// States that a user has asked for, and that the alerts exclude.
+const FLAGS: [Flag; 2] = [
+    (
+        "kvfleet_tenant_cluster_on_hold",
+        "1 while the Tenant's KvCluster is hibernated or paused.",
+        is_on_hold,
+    ),
+    ("kvfleet_tenant_evicts", "1 if the Tenant evicts records at its quota.", |tenant| {
+        tenant.spec.eviction == Eviction::LeastRecentlyUsed
+    }),
+];
+
+fn is_on_hold(tenant: &Tenant) -> bool {
+    let ready = tenant
+        .status
+        .as_ref()
+        .and_then(|status| find(&status.conditions, ConditionType::READY));
+    let reasons = [Reason::CLUSTER_HIBERNATED, Reason::CLUSTER_PAUSED].map(Reason::as_str);
+    ready.is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
+}
+
+/// Weak, because the registry is a part of what it refers to.
+#[derive(Debug)]
+pub struct TenantMetrics(pub Weak<Shared>);
+
+impl Collector for TenantMetrics {
+    fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
+        let Some(shared) = self.0.upgrade() else { return Ok(()) };
+        let scopes = shared.context.caches.tenant_scopes();
+        let tenants: Vec<_> = scopes.iter().flat_map(|tenants| tenants.store.state()).collect();
+        encode(&tenants, &shared.figures, encoder)
+    }
+}
+
+fn encode(tenants: &[Arc<Tenant>], figures: &Figures, mut encoder: DescriptorEncoder) -> fmt::Result {
+    let mut surveyed = Vec::new();
+    let help = "1 while the Tenant is Ready for its present generation.";
+    let mut family = encoder.encode_descriptor("kvfleet_tenant_ready", help, None, MetricType::Gauge)?;
+    for tenant in tenants {
+        let status = tenant.status.as_ref();
+        let is_ready = status.is_some_and(|status| holds(&status.conditions, ConditionType::READY, tenant.metadata.generation));
+        family.encode_family(&labels(tenant))?.encode_gauge(&i64::from(is_ready))?;
+        surveyed.extend(
+            figures
+                .get(&cluster_of(tenant), tenant.metadata.uid.as_deref())
+                .map(|figure| (tenant, figure)),
+        );
+    }
+    for (name, help, matches) in FLAGS {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for tenant in tenants.iter().filter(|tenant| matches(tenant)) {
+            family.encode_family(&labels(tenant))?.encode_gauge(&1_i64)?;
+        }
+    }
+    for (name, help, value) in GAUGES {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (tenant, figure) in &surveyed {
+            family
+                .encode_family(&labels(tenant))?
+                .encode_gauge(&i64::try_from(value(figure)).unwrap_or(i64::MAX))?;
+        }
+    }
+    Ok(())
+}
+
+fn labels(tenant: &Tenant) -> [(&'static str, &str); 3] {
+    // `clusterRef.name` is free text, and one Tenant must not spoil the scrape of all.
+    let cluster = tenant.spec.cluster_ref.name.as_str();
+    let is_name = cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    [
+        ("namespace", tenant.metadata.namespace.as_deref().unwrap_or_default()),
+        ("name", tenant.metadata.name.as_deref().unwrap_or_default()),
+        ("cluster", if is_name { cluster } else { "" }),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus_client::{encoding::text, registry::Registry};
+
+    use super::*;
+    use crate::tenant::fixtures::{placed, tenant};
+
+    #[derive(Debug)]
+    struct Two;
+
+    impl Collector for Two {
+        fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
+            let (acme, mut odd) = (
+                tenant("name: acme, uid: u1", ""),
+                tenant("name: odd, uid: u2", "eviction: LeastRecentlyUsed"),
+            );
+            let hibernated = "conditions: [{type: Ready, status: 'False', reason: ClusterHibernated, message: m, \
+                              lastTransitionTime: '2026-01-01T00:00:00Z'}]";
+            odd.status = serde_yaml::from_str(hibernated).unwrap();
+            odd.spec.cluster_ref.name = "a\"} 1\n".to_owned();
+            let (figures, mut stored) = (Figures::default(), placed());
+            (stored.usage.storage, stored.usage.keys) = (12, 3);
+            figures.replace(&cluster_of(&acme), [("u1".to_owned(), Figure::of(&stored))].into());
+            encode(&[Arc::new(acme), Arc::new(odd)], &figures, encoder)
+        }
+    }
+
+    #[test]
+    fn only_what_was_surveyed_has_figures() {
+        let (mut registry, mut scraped) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(Two));
+        text::encode(&mut scraped, &registry).unwrap();
+        let scraped = scraped.replace(r#"{namespace="apps",name="acme",cluster="prod"}"#, "");
+        let lines: Vec<_> = scraped.lines().filter_map(|line| line.strip_prefix("kvfleet_tenant_")).collect();
+        let expected = [
+            "ready 0",
+            r#"ready{namespace="apps",name="odd",cluster=""} 0"#,
+            r#"cluster_on_hold{namespace="apps",name="odd",cluster=""} 1"#,
+            r#"evicts{namespace="apps",name="odd",cluster=""} 1"#,
+            "used_bytes 12",
+            "used_keys 3",
+            "quota_bytes 1073741824",
+            "quota_keys 1000000",
+            "limit_requests_per_second 1000000",
+        ];
+        assert_eq!(lines, expected);
+    }
+}

@@ -94,8 +94,8 @@ integration: ## the operator against a real Kubernetes API server, started for t
 	$(TEST) $(call select,$(INTEGRATION_PROGRAMS)) --no-run
 	@dev/cluster/api-server run $(TEST) $(call select,$(INTEGRATION_PROGRAMS)) -- --test-threads=4
 
-SMOKE_TESTS := keys::two_manifests_give_a_store limits::limits_refuse_and_follow_an_edit failover::the_primarys_pod_is_deleted \
-	failover::the_primarys_process_is_killed rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
+SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
+	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	uninstalling_the_operator_leaves_data_alone
 smoke: ## on kind: create, limits, failover, rollout, lost volume, uninstall
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe

@@ -114,7 +114,7 @@ pub struct MemberAddress {
 /// One member as the answering one knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MemberStanding {
+pub struct MemberInfo {
     /// The member's id.
     #[serde(with = "id_string")]
     pub id: u64,
@@ -241,7 +241,7 @@ pub struct MemberReport {
     /// The last applied revision.
     pub applied_revision: u64,
     /// The members that its log names.
-    pub members: Vec<MemberStanding>,
+    pub members: Vec<MemberInfo>,
     /// The change of the members that runs, if the answering member leads and one does.
     #[serde(default)]
     pub change: Option<MembershipChange>,
@@ -258,7 +258,7 @@ pub struct MemberReport {
     pub storage_used: u64,
     /// Its file system; none from a quarantined member, and from versions that do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub disk: Option<DiskRoom>,
+    pub disk: Option<DiskStats>,
     /// How many tenants it serves (released ones not counted).
     pub tenants: u64,
 }
@@ -272,7 +272,7 @@ impl MemberReport {
 
 /// The file system of a member's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskRoom {
+pub struct DiskStats {
     /// Its size, bytes.
     pub size: u64,
     /// Bytes free above the member's reserve; at 0 writes that add data are refused.
@@ -408,26 +408,26 @@ pub struct Settings {
     pub hold_level: bool,
     /// How long a request with an `Idempotency-Key` is remembered, milliseconds (ceiling 24 h).
     #[serde(
-        default = "usual::<{ Settings::IDEMPOTENCY_RETENTION_MS }>",
-        skip_serializing_if = "is_usual::<{ Settings::IDEMPOTENCY_RETENTION_MS }>"
+        default = "default_to::<{ Settings::IDEMPOTENCY_RETENTION_MS }>",
+        skip_serializing_if = "is_default::<{ Settings::IDEMPOTENCY_RETENTION_MS }>"
     )]
     pub idempotency_retention_ms: u64,
     /// How long the tombstone of a record with a client's timestamp is kept, milliseconds (ceiling 7 days).
     #[serde(
-        default = "usual::<{ Settings::TOMBSTONE_RETENTION_MS }>",
-        skip_serializing_if = "is_usual::<{ Settings::TOMBSTONE_RETENTION_MS }>"
+        default = "default_to::<{ Settings::TOMBSTONE_RETENTION_MS }>",
+        skip_serializing_if = "is_default::<{ Settings::TOMBSTONE_RETENTION_MS }>"
     )]
     pub tombstone_retention_ms: u64,
     /// How long changes of records are kept for those who follow them, milliseconds (ceiling 7 days).
     #[serde(
-        default = "usual::<{ Settings::HISTORY_RETENTION_MS }>",
-        skip_serializing_if = "is_usual::<{ Settings::HISTORY_RETENTION_MS }>"
+        default = "default_to::<{ Settings::HISTORY_RETENTION_MS }>",
+        skip_serializing_if = "is_default::<{ Settings::HISTORY_RETENTION_MS }>"
     )]
     pub history_retention_ms: u64,
     /// How long an answer waits for a change at most, and unless asked for less, milliseconds (ceiling 5 minutes).
     #[serde(
-        default = "usual::<{ Settings::LONG_POLL_MS }>",
-        skip_serializing_if = "is_usual::<{ Settings::LONG_POLL_MS }>"
+        default = "default_to::<{ Settings::LONG_POLL_MS }>",
+        skip_serializing_if = "is_default::<{ Settings::LONG_POLL_MS }>"
     )]
     pub long_poll_ms: u64,
 }
@@ -446,12 +446,12 @@ impl Settings {
     pub const TOMBSTONE_RETENTION_MAX_MS: u64 = 7 * 24 * 3_600_000;
 }
 
-fn usual<const VALUE: u64>() -> u64 {
+fn default_to<const VALUE: u64>() -> u64 {
     VALUE
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
-fn is_usual<const VALUE: u64>(value: &u64) -> bool {
+fn is_default<const VALUE: u64>(value: &u64) -> bool {
     *value == VALUE
 }
 

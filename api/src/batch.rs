@@ -6,8 +6,8 @@ use crate::error::Code;
 
 /// What became of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(from = "ReceivedDone")]
-pub struct Done {
+#[serde(from = "RawOperationResult")]
+pub struct OperationResult {
     /// The record's key.
     pub key: String,
     /// As the operation alone would have been answered: 201, 204, 404, …
@@ -26,35 +26,35 @@ pub struct Done {
     pub values: Option<Vec<String>>,
 }
 
-impl Serialize for Done {
+impl Serialize for OperationResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut members = serializer.serialize_map(None)?;
-        members.serialize_entry("key", &self.key)?;
-        members.serialize_entry("status", &self.status)?;
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("key", &self.key)?;
+        map.serialize_entry("status", &self.status)?;
         match &self.code {
-            Some(code) => members.serialize_entry("code", code)?,
+            Some(code) => map.serialize_entry("code", code)?,
             // Null if nothing changed, so that every success has the member.
-            None => members.serialize_entry("revision", &self.revision)?,
+            None => map.serialize_entry("revision", &self.revision)?,
         }
         if let Some(detail) = &self.detail {
-            members.serialize_entry("detail", detail)?;
+            map.serialize_entry("detail", detail)?;
         }
         if let Some(value) = &self.value {
-            members.serialize_entry("value", value)?;
+            map.serialize_entry("value", value)?;
         }
         if let Some(count) = &self.count {
-            members.serialize_entry("count", count)?;
+            map.serialize_entry("count", count)?;
         }
         if let Some(values) = &self.values {
-            members.serialize_entry("values", values)?;
+            map.serialize_entry("values", values)?;
         }
-        members.end()
+        map.end()
     }
 }
 
-/// A [`Done`] whose code may be unknown.
+/// A [`OperationResult`] whose code may be unknown.
 #[derive(Deserialize)]
-struct ReceivedDone {
+struct RawOperationResult {
     key: String,
     status: u16,
     revision: Option<u64>,
@@ -65,47 +65,47 @@ struct ReceivedDone {
     values: Option<Vec<String>>,
 }
 
-impl From<ReceivedDone> for Done {
-    fn from(received: ReceivedDone) -> Self {
-        let (code, detail) = match received.code.as_deref().map(|text| (text, Code::parse(text))) {
-            None => (None, received.detail),
-            Some((_, Some(code))) => (Some(code), received.detail),
+impl From<RawOperationResult> for OperationResult {
+    fn from(raw: RawOperationResult) -> Self {
+        let (code, detail) = match raw.code.as_deref().map(|text| (text, Code::parse(text))) {
+            None => (None, raw.detail),
+            Some((_, Some(code))) => (Some(code), raw.detail),
             Some((text, None)) => {
-                let detail = format!("{} ({text})", received.detail.unwrap_or_default());
+                let detail = format!("{} ({text})", raw.detail.unwrap_or_default());
                 (Some(Code::Internal), Some(detail))
             }
         };
-        Done {
-            key: received.key,
-            status: received.status,
-            revision: received.revision,
+        OperationResult {
+            key: raw.key,
+            status: raw.status,
+            revision: raw.revision,
             code,
             detail,
-            value: received.value,
-            count: received.count,
-            values: received.values,
+            value: raw.value,
+            count: raw.count,
+            values: raw.values,
         }
     }
 }
 
 /// The answer of a batch: 200 when all was done, 207 when some was.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchAnswer {
+pub struct BatchResponse {
     /// The highest revision that it took; none when nothing was changed.
     pub revision: Option<u64>,
     /// One for each operation, in their order.
-    pub results: Vec<Done>,
+    pub results: Vec<OperationResult>,
     /// The keys that were written or deleted, each once, in their order.
     pub updated: Vec<String>,
 }
 
 /// The answer of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransactionAnswer {
+pub struct TransactionResponse {
     /// Whether all of `if` held: then `then` was done, otherwise `else`.
     pub succeeded: bool,
     /// The highest revision that it took; none when nothing was changed.
     pub revision: Option<u64>,
     /// One for each operation that was done, in their order.
-    pub results: Vec<Done>,
+    pub results: Vec<OperationResult>,
 }

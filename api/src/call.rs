@@ -20,7 +20,7 @@ pub struct Call {
     /// What it takes.
     pub body: Body,
     /// What it answers when it succeeds.
-    pub answers: &'static [Answer],
+    pub answers: &'static [Response],
     /// What it may be refused for, beside what every call may.
     pub errors: &'static [Code],
 }
@@ -33,12 +33,12 @@ pub struct Parameter {
     /// What it means, with its form and its default.
     pub about: &'static str,
     /// What values look like.
-    pub form: Form,
+    pub form: ParameterType,
 }
 
 /// What a value looks like.
 #[derive(Clone, Copy, Debug)]
-pub enum Form {
+pub enum ParameterType {
     /// Any text.
     Text,
     /// Any text, and the parameter may be given several times.
@@ -68,18 +68,18 @@ pub enum Body {
 
 /// A successful answer.
 #[derive(Clone, Copy, Debug)]
-pub struct Answer {
+pub struct Response {
     /// The status.
     pub status: u16,
     /// When it comes.
     pub about: &'static str,
     /// What it carries.
-    pub body: Carries,
+    pub body: ResponseBody,
 }
 
 /// What an answer carries.
 #[derive(Clone, Copy, Debug)]
-pub enum Carries {
+pub enum ResponseBody {
     /// Nothing.
     Nothing,
     /// The value as it was written, or its envelope.
@@ -98,7 +98,7 @@ const fn text(name: &'static str, about: &'static str) -> Parameter {
     Parameter {
         name,
         about,
-        form: Form::Text,
+        form: ParameterType::Text,
     }
 }
 
@@ -106,7 +106,7 @@ const fn number(name: &'static str, about: &'static str) -> Parameter {
     Parameter {
         name,
         about,
-        form: Form::Number,
+        form: ParameterType::Number,
     }
 }
 
@@ -114,19 +114,19 @@ const fn flag(name: &'static str, about: &'static str) -> Parameter {
     Parameter {
         name,
         about,
-        form: Form::Flag,
+        form: ParameterType::Flag,
     }
 }
 
 const KEY_ENCODING: Parameter = Parameter {
     name: "key_encoding",
     about: "The key is base64url: for keys that a proxy would change.",
-    form: Form::OneOf(&["base64url"]),
+    form: ParameterType::OneOf(&["base64url"]),
 };
 const CONSISTENCY: Parameter = Parameter {
     name: "consistency",
     about: "How fresh the answer must be; linearizable unless said.",
-    form: Form::OneOf(&["linearizable", "leader", "bounded", "any"]),
+    form: ParameterType::OneOf(&["linearizable", "leader", "bounded", "any"]),
 };
 const MAX_STALENESS: Parameter = text(
     "max_staleness",
@@ -151,7 +151,7 @@ const TIMESTAMP: Parameter = text(
 const ACK: Parameter = Parameter {
     name: "ack",
     about: "When the write is answered: when a majority has it on disk, or when every voting member has applied it, too.",
-    form: Form::OneOf(&["quorum", "all"]),
+    form: ParameterType::OneOf(&["quorum", "all"]),
 };
 const IF_MATCH: Parameter = text("If-Match", "The record must have one of these entity tags, or be there (*).");
 const IF_NONE_MATCH: Parameter = text(
@@ -165,7 +165,7 @@ const IF_REVISION: Parameter = number(
 const KIND: Parameter = Parameter {
     name: "KV-Kind",
     about: "The kind of the value; unless said, by its media type.",
-    form: Form::OneOf(&["string", "json", "bytes", "counter", "list"]),
+    form: ParameterType::OneOf(&["string", "json", "bytes", "counter", "list"]),
 };
 
 const METADATA: Parameter = text(
@@ -176,7 +176,7 @@ const METADATA: Parameter = text(
 const PREFER: Parameter = Parameter {
     name: "Prefer",
     about: "Whether a write answers with the record. PATCH does unless it is told not to, PUT and POST do not.",
-    form: Form::OneOf(&["return=representation", "return=minimal"]),
+    form: ParameterType::OneOf(&["return=representation", "return=minimal"]),
 };
 
 const IDEMPOTENCY_KEY: Parameter = text(
@@ -186,25 +186,25 @@ const IDEMPOTENCY_KEY: Parameter = text(
 
 const MAX_BYTES: Parameter = number("max_bytes", "Bytes of a page: at most 8388608.");
 
-const READ: [Parameter; 3] = [CONSISTENCY, MAX_STALENESS, MIN_REVISION];
-const TOO_OLD: Code = Code::TooStale;
-const QUOTA: [Code; 2] = [Code::StorageQuotaExceeded, Code::KeyCountExceeded];
+const READ_PARAMS: [Parameter; 3] = [CONSISTENCY, MAX_STALENESS, MIN_REVISION];
+const TOO_STALE: Code = Code::TooStale;
+const QUOTA_ERRORS: [Code; 2] = [Code::StorageQuotaExceeded, Code::KeyCountExceeded];
 
 /// What a write with a timestamp may be refused for.
-const TIMED: [Code; 2] = [Code::StaleTimestamp, Code::TimestampInFuture];
+const TIMESTAMP_ERRORS: [Code; 2] = [Code::StaleTimestamp, Code::TimestampInFuture];
 
 /// What a batch or a transaction may be refused for: all that its operations may.
-const MANY: &[Code] = &[
+const BATCH_ERRORS: &[Code] = &[
     Code::InvalidKey,
     Code::InvalidTtl,
     Code::InvalidBody,
-    QUOTA[0],
-    QUOTA[1],
+    QUOTA_ERRORS[0],
+    QUOTA_ERRORS[1],
     Code::TenantReadOnly,
     Code::KeyNotFound,
     Code::KeyExists,
-    TIMED[0],
-    TIMED[1],
+    TIMESTAMP_ERRORS[0],
+    TIMESTAMP_ERRORS[1],
     Code::KindMismatch,
     Code::OutOfBounds,
     Code::PreconditionFailed,
@@ -217,7 +217,7 @@ const MANY: &[Code] = &[
 ];
 
 /// What any call may be refused for.
-pub const ALWAYS: &[Code] = &[
+pub const COMMON_ERRORS: &[Code] = &[
     Code::InvalidParameter,
     Code::TokenMissing,
     Code::TokenInvalid,
@@ -246,28 +246,28 @@ pub const CALLS: &[Call] = &[
             Parameter {
                 name: "view",
                 about: "The value alone, or the record with its revisions and times.",
-                form: Form::OneOf(&["value", "item"]),
+                form: ParameterType::OneOf(&["value", "item"]),
             },
-            READ[0],
-            READ[1],
-            READ[2],
+            READ_PARAMS[0],
+            READ_PARAMS[1],
+            READ_PARAMS[2],
             KEY_ENCODING,
         ],
         headers: &[IF_MATCH, IF_NONE_MATCH],
         body: Body::None,
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "The record.",
-                body: Carries::Value,
+                body: ResponseBody::Value,
             },
-            Answer {
+            Response {
                 status: 304,
                 about: "It still has the entity tag of If-None-Match.",
-                body: Carries::Nothing,
+                body: ResponseBody::Nothing,
             },
         ],
-        errors: &[Code::InvalidKey, Code::KeyNotFound, Code::PreconditionFailed, TOO_OLD],
+        errors: &[Code::InvalidKey, Code::KeyNotFound, Code::PreconditionFailed, TOO_STALE],
     },
     Call {
         method: "PUT",
@@ -278,32 +278,32 @@ pub const CALLS: &[Call] = &[
         headers: &[KIND, METADATA, IF_MATCH, IF_NONE_MATCH, IF_REVISION, PREFER],
         body: Body::Value,
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "It took the place of another, and was preferred with the answer.",
-                body: Carries::Json("Item"),
+                body: ResponseBody::Json("Item"),
             },
-            Answer {
+            Response {
                 status: 201,
                 about: "It was absent before. With Prefer: return=representation the body is the record, as with 200.",
-                body: Carries::Nothing,
+                body: ResponseBody::Nothing,
             },
-            Answer {
+            Response {
                 status: 204,
                 about: "It took the place of another.",
-                body: Carries::Nothing,
+                body: ResponseBody::Nothing,
             },
         ],
         errors: &[
             Code::InvalidKey,
             Code::InvalidTtl,
             Code::InvalidBody,
-            QUOTA[0],
-            QUOTA[1],
+            QUOTA_ERRORS[0],
+            QUOTA_ERRORS[1],
             Code::TenantReadOnly,
             Code::PreconditionFailed,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::ValueTooLarge,
             Code::UnsupportedMediaType,
             Code::InsufficientStorage,
@@ -320,28 +320,28 @@ pub const CALLS: &[Call] = &[
         headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
         body: Body::Patch,
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "The record as it is now.",
-                body: Carries::Json("Item"),
+                body: ResponseBody::Json("Item"),
             },
-            Answer {
+            Response {
                 status: 204,
                 about: "It was changed, and was not preferred with the answer, or could not be read again in time.",
-                body: Carries::Nothing,
+                body: ResponseBody::Nothing,
             },
         ],
         errors: &[
             Code::InvalidKey,
             Code::InvalidTtl,
             Code::InvalidBody,
-            QUOTA[0],
+            QUOTA_ERRORS[0],
             Code::TenantReadOnly,
             Code::KeyNotFound,
             Code::KindMismatch,
             Code::PreconditionFailed,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::ValueTooLarge,
             Code::Conflict,
             Code::UnsupportedPatch,
@@ -358,17 +358,17 @@ pub const CALLS: &[Call] = &[
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[IF_MATCH, IF_REVISION],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 204,
             about: "It is absent now.",
-            body: Carries::Nothing,
+            body: ResponseBody::Nothing,
         }],
         errors: &[
             Code::InvalidKey,
             Code::TenantReadOnly,
             Code::PreconditionFailed,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::NotYetSupported,
         ],
     },
@@ -398,26 +398,26 @@ pub const CALLS: &[Call] = &[
             Parameter {
                 name: "key",
                 about: "Given at least twice: the records of these keys, as of one moment. Goes with max_bytes, key_encoding, consistency.",
-                form: Form::Texts,
+                form: ParameterType::Texts,
             },
             KEY_ENCODING,
-            READ[0],
-            READ[1],
-            READ[2],
+            READ_PARAMS[0],
+            READ_PARAMS[1],
+            READ_PARAMS[2],
         ],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The page, or the count; with a cursor when there is more.",
-            body: Carries::Json("Listing"),
+            body: ResponseBody::Json("Listing"),
         }],
         // The last two: of one record, which one `key=` alone asks for.
         errors: &[
             Code::InvalidKey,
             Code::InvalidCursor,
             Code::BatchTooLarge,
-            TOO_OLD,
+            TOO_STALE,
             Code::KeyNotFound,
             Code::PreconditionFailed,
         ],
@@ -430,21 +430,21 @@ pub const CALLS: &[Call] = &[
         query: &[TIMESTAMP, ACK],
         headers: &[PREFER, IDEMPOTENCY_KEY],
         body: Body::Json("Operation"),
-        answers: &[Answer {
+        answers: &[Response {
             status: 201,
             about: "It was made; Location says where it is. With Prefer: return=representation the body is its envelope.",
-            body: Carries::Nothing,
+            body: ResponseBody::Nothing,
         }],
         errors: &[
             Code::InvalidKey,
             Code::InvalidTtl,
             Code::InvalidBody,
-            QUOTA[0],
-            QUOTA[1],
+            QUOTA_ERRORS[0],
+            QUOTA_ERRORS[1],
             Code::TenantReadOnly,
             Code::KeyExists,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::ValueTooLarge,
             Code::UnsupportedMediaType,
             Code::IdempotencyMismatch,
@@ -460,23 +460,23 @@ pub const CALLS: &[Call] = &[
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
         body: Body::Json("Add"),
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "What the counter has now.",
-            body: Carries::Json("Done"),
+            body: ResponseBody::Json("Done"),
         }],
         errors: &[
             Code::InvalidKey,
             Code::InvalidTtl,
             Code::InvalidBody,
-            QUOTA[0],
-            QUOTA[1],
+            QUOTA_ERRORS[0],
+            QUOTA_ERRORS[1],
             Code::TenantReadOnly,
             Code::KindMismatch,
             Code::OutOfBounds,
             Code::PreconditionFailed,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::UnsupportedMediaType,
             Code::IdempotencyMismatch,
             Code::InsufficientStorage,
@@ -492,29 +492,29 @@ pub const CALLS: &[Call] = &[
         headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
         body: Body::Json("ListChange"),
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "The list as it is now, without its elements: their number, and those that were taken off.",
-                body: Carries::Json("ChangedList"),
+                body: ResponseBody::Json("ChangedList"),
             },
-            Answer {
+            Response {
                 status: 201,
                 about: "The same of a list that was made.",
-                body: Carries::Json("ChangedList"),
+                body: ResponseBody::Json("ChangedList"),
             },
         ],
         errors: &[
             Code::InvalidKey,
             Code::InvalidTtl,
             Code::InvalidBody,
-            QUOTA[0],
-            QUOTA[1],
+            QUOTA_ERRORS[0],
+            QUOTA_ERRORS[1],
             Code::TenantReadOnly,
             Code::KeyNotFound,
             Code::KindMismatch,
             Code::PreconditionFailed,
-            TIMED[0],
-            TIMED[1],
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
             Code::ValueTooLarge,
             Code::BatchTooLarge,
             Code::UnsupportedMediaType,
@@ -532,38 +532,38 @@ pub const CALLS: &[Call] = &[
         headers: &[IDEMPOTENCY_KEY],
         body: Body::Json("Batch"),
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "All was done.",
-                body: Carries::Json("BatchAnswer"),
+                body: ResponseBody::Json("BatchAnswer"),
             },
-            Answer {
+            Response {
                 status: 207,
                 about: "Some was done; each result has its status.",
-                body: Carries::Json("BatchAnswer"),
+                body: ResponseBody::Json("BatchAnswer"),
             },
         ],
-        errors: MANY,
+        errors: BATCH_ERRORS,
     },
     Call {
         method: "POST",
         path: path::BATCH_GET,
         id: "batchGet",
         summary: "Read many records by their keys, all as of one moment. Needs the scope read only.",
-        query: &[MAX_BYTES, READ[0], READ[1], READ[2]],
+        query: &[MAX_BYTES, READ_PARAMS[0], READ_PARAMS[1], READ_PARAMS[2]],
         headers: &[],
         body: Body::Json("Keys"),
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "Those that are there, in the order of the keys; left names the keys that the page had no room for.",
-            body: Carries::Json("Page"),
+            body: ResponseBody::Json("Page"),
         }],
         errors: &[
             Code::InvalidKey,
             Code::InvalidBody,
             Code::BatchTooLarge,
             Code::UnsupportedMediaType,
-            TOO_OLD,
+            TOO_STALE,
         ],
     },
     Call {
@@ -574,12 +574,12 @@ pub const CALLS: &[Call] = &[
         query: &[ACK],
         headers: &[IDEMPOTENCY_KEY],
         body: Body::Json("Transaction"),
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "Which list was done, and what became of it.",
-            body: Carries::Json("TransactionAnswer"),
+            body: ResponseBody::Json("TransactionAnswer"),
         }],
-        errors: MANY,
+        errors: BATCH_ERRORS,
     },
     Call {
         method: "DELETE",
@@ -601,38 +601,44 @@ pub const CALLS: &[Call] = &[
         headers: &[],
         body: Body::None,
         answers: &[
-            Answer {
+            Response {
                 status: 200,
                 about: "They are deleted; or, with dry_run, counted.",
-                body: Carries::Json("RangeDeleted"),
+                body: ResponseBody::Json("RangeDeleted"),
             },
-            Answer {
+            Response {
                 status: 202,
                 about: "They are absent from now on. There are more than 1000: their bytes and events follow, and progress says how many are left.",
-                body: Carries::Json("RangeDeleted"),
+                body: ResponseBody::Json("RangeDeleted"),
             },
-            Answer {
+            Response {
                 status: 204,
                 about: "With key: the record is absent now.",
-                body: Carries::Nothing,
+                body: ResponseBody::Nothing,
             },
         ],
-        errors: &[Code::InvalidKey, Code::TenantReadOnly, TIMED[0], TIMED[1], Code::NotYetSupported],
+        errors: &[
+            Code::InvalidKey,
+            Code::TenantReadOnly,
+            TIMESTAMP_ERRORS[0],
+            TIMESTAMP_ERRORS[1],
+            Code::NotYetSupported,
+        ],
     },
     Call {
         method: "GET",
         path: path::DELETION,
         id: "getDeletion",
         summary: "What a range delete has left to remove; its records are absent already.",
-        query: &READ,
+        query: &READ_PARAMS,
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "How many records are left; 0 when it is finished.",
-            body: Carries::Json("RangeLeft"),
+            body: ResponseBody::Json("RangeLeft"),
         }],
-        errors: &[Code::RouteNotFound, TOO_OLD],
+        errors: &[Code::RouteNotFound, TOO_STALE],
     },
     Call {
         method: "GET",
@@ -659,12 +665,12 @@ pub const CALLS: &[Call] = &[
             "Server-sent events only: the last revision that came; it wins over since.",
         )],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The changes, and the revision to go on from. With Accept: application/x-ndjson or text/event-stream, a stream of them.",
-            body: Carries::Json("Changes"),
+            body: ResponseBody::Json("Changes"),
         }],
-        errors: &[Code::RevisionCompacted, Code::TooManyFeeds, TOO_OLD],
+        errors: &[Code::RevisionCompacted, Code::TooManyFeeds, TOO_STALE],
     },
     Call {
         method: "GET",
@@ -674,18 +680,18 @@ pub const CALLS: &[Call] = &[
         query: &[
             text("prefix", "Only keys that begin so."),
             text("start_after", "From behind this key on: where an export that broke off had come."),
-            READ[0],
-            READ[1],
-            READ[2],
+            READ_PARAMS[0],
+            READ_PARAMS[1],
+            READ_PARAMS[2],
         ],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The records, as importRecords takes them.",
-            body: Carries::Lines,
+            body: ResponseBody::Lines,
         }],
-        errors: &[TOO_OLD],
+        errors: &[TOO_STALE],
     },
     Call {
         method: "POST",
@@ -695,31 +701,31 @@ pub const CALLS: &[Call] = &[
         query: &[Parameter {
             name: "on_conflict",
             about: "What is done about a key that is there: overwrite unless said.",
-            form: Form::OneOf(&["overwrite", "skip", "fail"]),
+            form: ParameterType::OneOf(&["overwrite", "skip", "fail"]),
         }],
         headers: &[],
         body: Body::Lines,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "How many were written, and how many left out.",
-            body: Carries::Json("Imported"),
+            body: ResponseBody::Json("Imported"),
         }],
-        errors: MANY,
+        errors: BATCH_ERRORS,
     },
     Call {
         method: "GET",
         path: path::USAGE,
         id: "getUsage",
         summary: "What the tenant uses, and its limits.",
-        query: &READ,
+        query: &READ_PARAMS,
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The usage.",
-            body: Carries::Json("Usage"),
+            body: ResponseBody::Json("Usage"),
         }],
-        errors: &[TOO_OLD],
+        errors: &[TOO_STALE],
     },
     Call {
         method: "GET",
@@ -729,10 +735,10 @@ pub const CALLS: &[Call] = &[
         query: &[],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "Cluster, tenant and scopes.",
-            body: Carries::Json("Whoami"),
+            body: ResponseBody::Json("Whoami"),
         }],
         errors: &[],
     },
@@ -744,10 +750,10 @@ pub const CALLS: &[Call] = &[
         query: &[],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "OpenAPI 3.1.",
-            body: Carries::Json("Document"),
+            body: ResponseBody::Json("Document"),
         }],
         errors: &[],
     },
@@ -759,10 +765,10 @@ pub const CALLS: &[Call] = &[
         query: &[],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The page.",
-            body: Carries::Page,
+            body: ResponseBody::Page,
         }],
         errors: &[Code::RouteNotFound],
     },
@@ -774,10 +780,10 @@ pub const CALLS: &[Call] = &[
         query: &[],
         headers: &[],
         body: Body::None,
-        answers: &[Answer {
+        answers: &[Response {
             status: 200,
             about: "The page, or a file that it loads.",
-            body: Carries::Html,
+            body: ResponseBody::Html,
         }],
         errors: &[Code::RouteNotFound],
     },
@@ -795,16 +801,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_allows_its_methods() {
+    fn allow_lists_the_methods_of_a_path() {
         assert_eq!(allow(path::KEY), "GET, HEAD, PUT, PATCH, DELETE");
         assert_eq!(allow(path::BATCH), "POST");
     }
 
     #[test]
-    fn every_call_has_a_name_of_its_own() {
-        let mut names: Vec<_> = CALLS.iter().map(|call| call.id).collect();
-        names.sort_unstable();
-        names.dedup();
-        assert_eq!(names.len(), CALLS.len());
+    fn operation_ids_are_unique() {
+        let mut ids: Vec<_> = CALLS.iter().map(|call| call.id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        assert_eq!(ids.len(), CALLS.len());
     }
 }

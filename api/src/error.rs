@@ -137,7 +137,7 @@ pub enum Outcome {
 
 /// `application/problem+json`, the body of every 4xx and 5xx on every port.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(from = "ReceivedProblem")]
+#[serde(from = "RawProblem")]
 pub struct Problem {
     /// `/api/v1/docs/errors/<code>`, a page that the data port serves.
     pub kind: String,
@@ -197,21 +197,21 @@ impl Problem {
 
     /// Returns the code as it is sent, also if it has no variant in [`Code`].
     pub fn code_text(&self) -> &str {
-        let in_type = self.kind.strip_prefix(path::ERROR.trim_end_matches("{code}"));
-        in_type.filter(|text| Code::parse(text).is_none()).unwrap_or(self.code.as_str())
+        let from_type = self.kind.strip_prefix(path::ERROR.trim_end_matches("{code}"));
+        from_type.filter(|text| Code::parse(text).is_none()).unwrap_or(self.code.as_str())
     }
 }
 
 impl Serialize for Problem {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut members = serializer.serialize_map(None)?;
-        members.serialize_entry("type", &self.kind)?;
-        members.serialize_entry("title", &self.title)?;
-        members.serialize_entry("status", &self.status)?;
-        members.serialize_entry("code", self.code_text())?;
-        members.serialize_entry("detail", &self.detail)?;
-        members.serialize_entry("retryable", &self.retryable)?;
-        members.serialize_entry("trace_id", &self.trace_id)?;
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("type", &self.kind)?;
+        map.serialize_entry("title", &self.title)?;
+        map.serialize_entry("status", &self.status)?;
+        map.serialize_entry("code", self.code_text())?;
+        map.serialize_entry("detail", &self.detail)?;
+        map.serialize_entry("retryable", &self.retryable)?;
+        map.serialize_entry("trace_id", &self.trace_id)?;
         for (name, number) in [
             ("current_revision", self.current_revision),
             ("current_timestamp", self.current_timestamp),
@@ -219,22 +219,22 @@ impl Serialize for Problem {
             ("limit", self.limit),
         ] {
             if let Some(number) = number {
-                members.serialize_entry(name, &number)?;
+                map.serialize_entry(name, &number)?;
             }
         }
         if let Some(pointer) = &self.pointer {
-            members.serialize_entry("pointer", pointer)?;
+            map.serialize_entry("pointer", pointer)?;
         }
         if let Some(outcome) = &self.outcome {
-            members.serialize_entry("outcome", outcome)?;
+            map.serialize_entry("outcome", outcome)?;
         }
-        members.end()
+        map.end()
     }
 }
 
 /// A [`Problem`] whose code may be unknown.
 #[derive(Deserialize)]
-struct ReceivedProblem {
+struct RawProblem {
     #[serde(rename = "type")]
     kind: String,
     title: String,
@@ -252,26 +252,26 @@ struct ReceivedProblem {
     outcome: Option<Outcome>,
 }
 
-impl From<ReceivedProblem> for Problem {
-    fn from(received: ReceivedProblem) -> Self {
-        let (code, kind) = match Code::parse(&received.code) {
-            Some(code) => (code, received.kind),
-            None => (Code::Internal, path::of(path::ERROR, &received.code)),
+impl From<RawProblem> for Problem {
+    fn from(raw: RawProblem) -> Self {
+        let (code, kind) = match Code::parse(&raw.code) {
+            Some(code) => (code, raw.kind),
+            None => (Code::Internal, path::of(path::ERROR, &raw.code)),
         };
         Problem {
             kind,
-            title: received.title,
-            status: received.status,
+            title: raw.title,
+            status: raw.status,
             code,
-            detail: received.detail,
-            retryable: received.retryable,
-            trace_id: received.trace_id,
-            current_revision: received.current_revision,
-            current_timestamp: received.current_timestamp,
-            oldest_revision: received.oldest_revision,
-            limit: received.limit,
-            pointer: received.pointer,
-            outcome: received.outcome,
+            detail: raw.detail,
+            retryable: raw.retryable,
+            trace_id: raw.trace_id,
+            current_revision: raw.current_revision,
+            current_timestamp: raw.current_timestamp,
+            oldest_revision: raw.oldest_revision,
+            limit: raw.limit,
+            pointer: raw.pointer,
+            outcome: raw.outcome,
         }
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    call::{ALWAYS, Answer, Body, CALLS, Call, Carries, Form, Parameter},
+    call::{Body, CALLS, COMMON_ERRORS, Call, Parameter, ParameterType, Response, ResponseBody},
     error::{Code, Outcome, Problem},
     tenant::bounds::BATCH_OPERATIONS,
 };
@@ -23,7 +23,7 @@ pub fn document(version: &str) -> Value {
         methods.insert(call.method.to_lowercase(), operation(call));
         if call.method == "GET" {
             let mut head = operation(call);
-            head["operationId"] = format!("head{}", capitalised(call.id)).into();
+            head["operationId"] = format!("head{}", capitalize(call.id)).into();
             head["summary"] = "The same without the body.".into();
             for response in head["responses"].as_object_mut().into_iter().flat_map(Map::values_mut) {
                 *response = json!({"description": response["description"]});
@@ -53,54 +53,54 @@ pub fn document(version: &str) -> Value {
                 "description": "The `token` of the tenant's credentials Secret.",
             }},
             "schemas": schemas(),
-            "examples": problems(),
+            "examples": error_examples(),
         },
     })
 }
 
-fn capitalised(name: &str) -> String {
-    let mut letters = name.chars();
-    letters
+fn capitalize(name: &str) -> String {
+    let mut chars = name.chars();
+    chars
         .next()
-        .map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+        .map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
 fn operation(call: &Call) -> Value {
     let in_path = call.path.split('{').skip(1).filter_map(|rest| rest.split('}').next());
     let parameters = in_path
         .map(|name| {
-            let about = match name {
+            let description = match name {
                 "tenant" => "The tenant's name; `@me` stands for the token's own.",
                 "key" => "The key; it may have slashes, and is percent-decoded once.",
                 "revision" => "The revision that the range delete took.",
                 "file" => "The page is `index.html`.",
                 _ => "An error code: the last part of a problem's `type`.",
             };
-            json!({"name": name, "in": "path", "required": true, "description": about, "schema": {"type": "string", "minLength": 1}, "example": example_of(name)})
+            json!({"name": name, "in": "path", "required": true, "description": description, "schema": {"type": "string", "minLength": 1}, "example": path_example(name)})
         })
-        .chain(call.query.iter().map(|one| parameter(one, "query")))
-        .chain(call.headers.iter().map(|one| parameter(one, "header")));
-    let mut answers: BTreeMap<String, Value> = call.answers.iter().map(|one| (one.status.to_string(), answer(one))).collect();
-    let mut refused: BTreeMap<u16, Vec<&str>> = BTreeMap::new();
-    let is_open = matches!(call.id, "getErrorPage" | "getOpenApi" | "getSwagger");
-    let always: &[Code] = if is_open {
+        .chain(call.query.iter().map(|spec| parameter(spec, "query")))
+        .chain(call.headers.iter().map(|spec| parameter(spec, "header")));
+    let mut responses: BTreeMap<String, Value> = call.answers.iter().map(|spec| (spec.status.to_string(), response(spec))).collect();
+    let mut errors_by_status: BTreeMap<u16, Vec<&str>> = BTreeMap::new();
+    let is_public = matches!(call.id, "getErrorPage" | "getOpenApi" | "getSwagger");
+    let common: &[Code] = if is_public {
         &[Code::InvalidParameter, Code::RequestTooLarge]
     } else {
-        ALWAYS
+        COMMON_ERRORS
     };
-    for code in always.iter().chain(call.errors) {
-        refused.entry(code.status()).or_default().push(code.as_str());
+    for code in common.iter().chain(call.errors) {
+        errors_by_status.entry(code.status()).or_default().push(code.as_str());
     }
     // One code, two statuses: HTTP tells a long target from long headers.
-    refused.insert(431, vec![Code::RequestTooLarge.as_str()]);
-    for (status, mut codes) in refused {
+    errors_by_status.insert(431, vec![Code::RequestTooLarge.as_str()]);
+    for (status, mut codes) in errors_by_status {
         codes.sort_unstable();
         codes.dedup();
-        answers.insert(
+        responses.insert(
             status.to_string(),
             json!({
                 "description": codes.iter().map(|code| format!("`{code}`")).collect::<Vec<_>>().join(", "),
-                "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}, "examples": examples(&codes)}},
+                "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}, "examples": example_refs(&codes)}},
             }),
         );
     }
@@ -109,12 +109,12 @@ fn operation(call: &Call) -> Value {
         "summary": call.summary,
         "tags": [tag(call)],
         "parameters": parameters.collect::<Vec<_>>(),
-        "responses": answers,
+        "responses": responses,
     });
     if let Some(body) = body(call.body) {
         operation["requestBody"] = body;
     }
-    if is_open {
+    if is_public {
         operation["security"] = json!([]);
     }
     operation
@@ -128,7 +128,7 @@ fn tag(call: &Call) -> &'static str {
     }
 }
 
-fn example_of(name: &str) -> &'static str {
+fn path_example(name: &str) -> &'static str {
     match name {
         "tenant" => "@me",
         "key" => "orders/17",
@@ -138,15 +138,15 @@ fn example_of(name: &str) -> &'static str {
     }
 }
 
-fn parameter(one: &Parameter, place: &str) -> Value {
-    let schema = match one.form {
-        Form::Text => json!({"type": "string"}),
-        Form::Texts => json!({"type": "array", "items": {"type": "string"}}),
-        Form::Number => json!({"type": "integer", "format": "int64", "minimum": 0}),
-        Form::Flag => json!({"type": "boolean"}),
-        Form::OneOf(names) => json!({"type": "string", "enum": names}),
+fn parameter(spec: &Parameter, location: &str) -> Value {
+    let schema = match spec.form {
+        ParameterType::Text => json!({"type": "string"}),
+        ParameterType::Texts => json!({"type": "array", "items": {"type": "string"}}),
+        ParameterType::Number => json!({"type": "integer", "format": "int64", "minimum": 0}),
+        ParameterType::Flag => json!({"type": "boolean"}),
+        ParameterType::OneOf(names) => json!({"type": "string", "enum": names}),
     };
-    json!({"name": one.name, "in": place, "description": one.about, "schema": schema})
+    json!({"name": spec.name, "in": location, "description": spec.about, "schema": schema})
 }
 
 fn reference(schema: &str) -> Value {
@@ -156,9 +156,9 @@ fn reference(schema: &str) -> Value {
 fn body(body: Body) -> Option<Value> {
     let content = match body {
         Body::None => return None,
-        Body::Value => values(),
+        Body::Value => value_content(),
         Body::Json(schema) => json!({"application/json": {"schema": reference(schema), "example": example(schema)}}),
-        Body::Lines => lines(),
+        Body::Lines => ndjson_content(),
         Body::Patch => json!({
             "application/merge-patch+json": {"schema": reference("MergePatch"), "example": {"state": "paid", "note": null}},
             // No schema: see `values`.
@@ -170,24 +170,24 @@ fn body(body: Body) -> Option<Value> {
     Some(json!({"required": matches!(body, Body::Json(_)), "content": content}))
 }
 
-fn answer(one: &Answer) -> Value {
-    let content = match one.body {
-        Carries::Nothing => return json!({"description": one.about}),
-        Carries::Value => json!({
+fn response(spec: &Response) -> Value {
+    let content = match spec.body {
+        ResponseBody::Nothing => return json!({"description": spec.about}),
+        ResponseBody::Value => json!({
             "*/*": {"schema": {"description": "The value, with the media type that it was written with."}, "example": "hello"},
             // Generators take the first media type that they know, and must not parse a value as an envelope.
             "application/octet-stream": {"schema": binary("The value, whatever its media type."), "example": "hello"},
             "application/vnd.kv.item+json": {"schema": reference("Item"), "example": example("Item")},
         }),
-        Carries::Json(schema) => json!({"application/json": {"schema": reference(schema), "example": example(schema)}}),
-        Carries::Page => json!({"text/markdown": {"schema": {"type": "string"}, "example": "# key-not-found\n\nStatus 404. …"}}),
-        Carries::Lines => lines(),
-        Carries::Html => json!({"text/html": {"schema": {"type": "string"}, "example": "<!DOCTYPE html>…"}}),
+        ResponseBody::Json(schema) => json!({"application/json": {"schema": reference(schema), "example": example(schema)}}),
+        ResponseBody::Page => json!({"text/markdown": {"schema": {"type": "string"}, "example": "# key-not-found\n\nStatus 404. …"}}),
+        ResponseBody::Lines => ndjson_content(),
+        ResponseBody::Html => json!({"text/html": {"schema": {"type": "string"}, "example": "<!DOCTYPE html>…"}}),
     };
-    json!({"description": one.about, "content": content})
+    json!({"description": spec.about, "content": content})
 }
 
-fn lines() -> Value {
+fn ndjson_content() -> Value {
     let line = format!("{}\n", example("Item"));
     json!({
         "application/x-ndjson": {"schema": {"type": "string", "description": "An Item on each line."}, "example": line},
@@ -199,19 +199,19 @@ fn binary(description: &str) -> Value {
     json!({"type": "string", "format": "binary", "description": description})
 }
 
-fn examples(codes: &[&str]) -> Value {
-    let of = |code: &&str| ((*code).to_owned(), json!({"$ref": format!("#/components/examples/{code}")}));
-    Value::Object(codes.iter().map(of).collect())
+fn example_refs(codes: &[&str]) -> Value {
+    let to_entry = |code: &&str| ((*code).to_owned(), json!({"$ref": format!("#/components/examples/{code}")}));
+    Value::Object(codes.iter().map(to_entry).collect())
 }
 
 /// An example of every error that a call names. They stand in one place, because most calls may be refused for the same reasons.
-fn problems() -> Value {
-    let named = |code: &&Code| ALWAYS.contains(code) || CALLS.iter().any(|call| call.errors.contains(code));
-    let of = |code: &Code| {
+fn error_examples() -> Value {
+    let is_used = |code: &&Code| COMMON_ERRORS.contains(code) || CALLS.iter().any(|call| call.errors.contains(code));
+    let to_entry = |code: &Code| {
         let example = json!({"summary": code.title(), "value": problem(*code)});
         (code.as_str().to_owned(), example)
     };
-    Value::Object(Code::ALL.iter().filter(named).map(of).collect())
+    Value::Object(Code::ALL.iter().filter(is_used).map(to_entry).collect())
 }
 
 /// With the members that help a program with this code.
@@ -237,12 +237,12 @@ fn problem(code: Code) -> Problem {
 ///
 /// JSON has no schema, which allows any document. openapi-python-client chooses among several bodies with `isinstance`, and the whole call
 /// raises if one of the schemas is untyped or an array.
-fn values() -> Value {
-    let any = "Any other media type will do; it comes back as it was sent.";
+fn value_content() -> Value {
+    let description = "Any other media type will do; it comes back as it was sent.";
     json!({
         "application/json": {"example": {"total": "9.90", "state": "new"}},
-        "text/plain": {"schema": {"type": "string", "description": any}, "example": "hello"},
-        "application/octet-stream": {"schema": binary(any), "example": "hello"},
+        "text/plain": {"schema": {"type": "string", "description": description}, "example": "hello"},
+        "application/octet-stream": {"schema": binary(description), "example": "hello"},
     })
 }
 
@@ -294,17 +294,18 @@ fn example(schema: &str) -> Value {
 fn schemas() -> Value {
     let text = || json!({"type": "string"});
     let number = || json!({"type": "integer", "format": "int64", "minimum": 0});
-    let maybe = |schema: &str| json!({"type": [schema, "null"]});
+    let nullable = |schema: &str| json!({"type": [schema, "null"]});
     let object = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties});
     let strict = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false});
     let list = |schema: &str| json!({"type": "array", "items": reference(schema)});
     let condition = json!({"revision": number(), "exists": {"type": "boolean"}});
     let strings = || json!({"type": "array", "items": text(), "description": "What is added, one after the other."});
     // No schema has a `default`: generated clients send it with every request, also where the member does not belong.
-    let taken = || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Of pop: how many at most; 1 unless given."});
+    let pop_count =
+        || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Of pop: how many at most; 1 unless given."});
     let end = || json!({"type": "string", "enum": ["tail", "head"], "description": "Of push and pop; tail unless given."});
-    let changed = || json!({"type": ["integer", "null"], "format": "int64", "minimum": 0, "description": "Null if nothing was changed."});
-    let digits = || json!({"type": ["integer", "string"], "description": "A whole number of 64 bits, in quotes or not."});
+    let revision = || json!({"type": ["integer", "null"], "format": "int64", "minimum": 0, "description": "Null if nothing was changed."});
+    let int64 = || json!({"type": ["integer", "string"], "description": "A whole number of 64 bits, in quotes or not."});
     let gauge = object(&["used", "provisioned"], json!({"used": number(), "provisioned": number()}));
     json!({
         "Problem": object(
@@ -329,7 +330,7 @@ fn schemas() -> Value {
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},
                 "timestamp": {"type": "string", "format": "date-time", "description": "By its client's clock; only of a record that has one."},
-                "ttl_seconds": maybe("integer"), "expires_at": maybe("string"),
+                "ttl_seconds": nullable("integer"), "expires_at": nullable("string"),
                 "meta": {"type": "object", "additionalProperties": {"type": "string"}},
             }),
         ),
@@ -369,11 +370,11 @@ fn schemas() -> Value {
             "kind": {"type": "string", "enum": ["string", "json", "bytes", "counter", "list"]}, "content_type": text(),
             "meta": {"type": "object", "additionalProperties": {"type": "string"}},
             "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]},
-            "if": reference("Condition"), "add": digits(), "min": digits(), "max": digits(),
-            "values": strings(), "count": taken(), "end": end(), "timestamp": {"type": ["string", "integer"]},
+            "if": reference("Condition"), "add": int64(), "min": int64(), "max": int64(),
+            "values": strings(), "count": pop_count(), "end": end(), "timestamp": {"type": ["string", "integer"]},
         })),
         "ListChange": strict(&["op"], json!({
-            "op": {"type": "string", "enum": ["push", "pop"]}, "values": strings(), "count": taken(), "end": end(),
+            "op": {"type": "string", "enum": ["push", "pop"]}, "values": strings(), "count": pop_count(), "end": end(),
             "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]},
         })),
         "ChangedList": object(
@@ -385,23 +386,23 @@ fn schemas() -> Value {
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},
                 "timestamp": {"type": "string", "format": "date-time"},
-                "ttl_seconds": maybe("integer"), "expires_at": maybe("string"),
+                "ttl_seconds": nullable("integer"), "expires_at": nullable("string"),
                 "meta": {"type": "object", "additionalProperties": {"type": "string"}},
             }),
         ),
-        "Add": strict(&["add"], json!({"add": digits(), "min": digits(), "max": digits(), "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]}})),
+        "Add": strict(&["add"], json!({"add": int64(), "min": int64(), "max": int64(), "ttl": {"type": ["string", "integer", "null"]}, "expires_at": {"type": ["string", "integer", "null"]}})),
         "Done": object(&["key", "status"], json!({
-            "key": text(), "status": {"type": "integer"}, "revision": changed(), "code": text(), "detail": text(), "value": text(),
+            "key": text(), "status": {"type": "integer"}, "revision": revision(), "code": text(), "detail": text(), "value": text(),
             "count": number(), "values": {"type": "array", "items": text()},
         })),
         "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "description": "True unless given."}, "ops": list("Operation")})),
         "BatchAnswer": object(&["revision", "results", "updated"], json!({
-            "revision": maybe("integer"), "results": list("Done"), "updated": {"type": "array", "items": text()},
+            "revision": nullable("integer"), "results": list("Done"), "updated": {"type": "array", "items": text()},
         })),
         "Document": {"type": "object"},
         "MergePatch": {"type": "object", "additionalProperties": true, "description": "RFC 7396"},
         "RangeDeleted": object(&[], json!({
-            "deleted": number(), "revision": changed(),
+            "deleted": number(), "revision": revision(),
             "would_delete": {"type": "integer", "format": "int64", "minimum": 0, "description": "With dry_run, in place of deleted."},
             "progress": {"type": "string", "format": "uri-reference", "description": "With 202, in place of deleted: GET it to see what is left."},
         })),
@@ -411,7 +412,7 @@ fn schemas() -> Value {
         "Check": strict(&["key"], json!({"key": {"type": "string", "minLength": 1}, "revision": condition["revision"], "exists": condition["exists"]})),
         "Transaction": strict(&[], json!({"if": list("Check"), "then": list("Operation"), "else": list("Operation")})),
         "TransactionAnswer": object(&["succeeded", "revision", "results"], json!({
-            "succeeded": {"type": "boolean"}, "revision": maybe("integer"), "results": list("Done"),
+            "succeeded": {"type": "boolean"}, "revision": nullable("integer"), "results": list("Done"),
         })),
         "Usage": object(&["storage", "keys", "history", "tombstones", "limits"], json!({
             "storage": gauge.clone(), "keys": gauge, "limits": {"type": "object"},
@@ -429,7 +430,7 @@ mod tests {
 
     /// covers row 20
     #[test]
-    fn every_reference_leads_somewhere_and_every_schema_has_an_example() {
+    fn references_resolve_and_every_body_has_an_example() {
         let document = document("1");
         let text = document.to_string();
         for rest in text.split("\"$ref\":\"#").skip(1) {
@@ -439,14 +440,14 @@ mod tests {
         let mut bodies = 0;
         for (path, methods) in document["paths"].as_object().unwrap() {
             for (method, call) in methods.as_object().unwrap() {
-                let answers = call["responses"].as_object().unwrap().values();
-                let contents = answers
+                let responses = call["responses"].as_object().unwrap().values();
+                let contents = responses
                     .chain(call.get("requestBody"))
                     .filter_map(|body| body["content"].as_object());
                 for (media, body) in contents.flatten() {
-                    let one = body.get("example").is_some_and(|example| !example.is_null());
-                    let named = body["examples"].as_object().is_some_and(|examples| !examples.is_empty());
-                    assert!(one || named, "no example: {method} {path} {media}");
+                    let has_example = body.get("example").is_some_and(|example| !example.is_null());
+                    let has_examples = body["examples"].as_object().is_some_and(|examples| !examples.is_empty());
+                    assert!(has_example || has_examples, "no example: {method} {path} {media}");
                     bodies += 1;
                 }
             }

@@ -70,9 +70,9 @@ pub mod admin {
 }
 
 /// The path with this in place of its `{…}`, which must be the only one.
-pub fn of(path: &str, part: impl std::fmt::Display) -> String {
+pub fn of(path: &str, value: impl std::fmt::Display) -> String {
     match (path.split_once('{'), path.split_once('}')) {
-        (Some((before, _)), Some((_, after))) => format!("{before}{part}{after}"),
+        (Some((before, _)), Some((_, after))) => format!("{before}{value}{after}"),
         _ => path.to_owned(),
     }
 }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_is_filled_in() {
+    fn placeholder_is_replaced() {
         assert_eq!(of(admin::PROMOTE, 7), "/admin/members/7/promote");
         assert_eq!(of(admin::MEMBERS, 7), "/admin/members");
     }

@@ -17,19 +17,19 @@ pub struct RangeDeleted {
 
 impl Serialize for RangeDeleted {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut members = serializer.serialize_map(None)?;
+        let mut map = serializer.serialize_map(None)?;
         if let Some(deleted) = &self.deleted {
-            members.serialize_entry("deleted", deleted)?;
+            map.serialize_entry("deleted", deleted)?;
         }
         match &self.would_delete {
-            Some(count) => members.serialize_entry("would_delete", count)?,
+            Some(count) => map.serialize_entry("would_delete", count)?,
             // Null if there was nothing to delete, so that every deletion has the member.
-            None => members.serialize_entry("revision", &self.revision)?,
+            None => map.serialize_entry("revision", &self.revision)?,
         }
         if let Some(progress) = &self.progress {
-            members.serialize_entry("progress", progress)?;
+            map.serialize_entry("progress", progress)?;
         }
-        members.end()
+        map.end()
     }
 }
 

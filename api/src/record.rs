@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-macro_rules! named {
+macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ macro_rules! named {
     };
 }
 
-named! {
+string_enum! {
     /// The kind of a value: `KV-Kind`.
     Kind {
         /// UTF-8 text.
@@ -37,7 +37,7 @@ named! {
     }
 }
 
-named! {
+string_enum! {
     /// When a write is answered: `ack=`.
     #[derive(Default)]
     Ack {
@@ -85,6 +85,6 @@ impl Consistency {
             Consistency::Bounded(bound),
             Consistency::Any,
         ];
-        all.into_iter().find(|one| one.as_str() == name)
+        all.into_iter().find(|level| level.as_str() == name)
     }
 }

@@ -116,19 +116,19 @@ impl Default for RateLimit {
     }
 }
 
-fn list_length() -> u64 {
+fn default_list_length() -> u64 {
     bounds::LIST_LENGTH_DEFAULT
 }
 
-fn batch_size() -> u64 {
+fn default_batch_size() -> u64 {
     bounds::BATCH_BYTES
 }
 
-fn batch_operations() -> u64 {
+fn default_batch_operations() -> u64 {
     bounds::BATCH_OPERATIONS as u64
 }
 
-fn feeds() -> u64 {
+fn default_feeds() -> u64 {
     bounds::FEEDS_DEFAULT
 }
 
@@ -153,13 +153,13 @@ pub struct TenantLimits {
     /// Who may do what.
     pub access: Access,
     /// Elements of a list.
-    #[serde(default = "list_length")]
+    #[serde(default = "default_list_length")]
     pub max_list_length: u64,
     /// All values of one batch, bytes.
-    #[serde(default = "batch_size")]
+    #[serde(default = "default_batch_size")]
     pub max_batch_size: u64,
     /// Operations and conditions of one batch.
-    #[serde(default = "batch_operations")]
+    #[serde(default = "default_batch_operations")]
     pub max_batch_operations: u64,
     /// How much it may send.
     #[serde(default)]
@@ -168,7 +168,7 @@ pub struct TenantLimits {
     #[serde(default)]
     pub eviction: Eviction,
     /// Feeds of changes that may be open at each member.
-    #[serde(default = "feeds")]
+    #[serde(default = "default_feeds")]
     pub max_feeds: u64,
 }
 
@@ -191,12 +191,12 @@ impl Default for TenantLimits {
             ttl_default_ms: None,
             ttl_max_ms: None,
             access: Access::ReadWrite,
-            max_list_length: list_length(),
-            max_batch_size: batch_size(),
-            max_batch_operations: batch_operations(),
+            max_list_length: default_list_length(),
+            max_batch_size: default_batch_size(),
+            max_batch_operations: default_batch_operations(),
             rate_limit: RateLimit::default(),
             eviction: Eviction::Reject,
-            max_feeds: feeds(),
+            max_feeds: default_feeds(),
         }
     }
 }

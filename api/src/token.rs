@@ -34,11 +34,11 @@ pub struct Claims {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub exp: Option<u64>,
     /// The shard that holds the tenant, and that `tid` counts in. Left out for the first, whose tokens so stay as they were.
-    #[serde(skip_serializing_if = "is_first", default)]
+    #[serde(skip_serializing_if = "is_first_shard", default)]
     pub shard: u32,
 }
 
-fn is_first(shard: &u32) -> bool {
+fn is_first_shard(shard: &u32) -> bool {
     *shard == 0
 }
 

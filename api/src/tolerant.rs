@@ -59,7 +59,7 @@ impl<'de> Deserializer<'de> for Tolerant {
         visitor: V,
     ) -> Result<V::Value, Self::Error> {
         let is_unknown = self.0.as_str().is_some_and(|value| !variants.contains(&value));
-        let fallback = FALLBACKS.iter().find(|(of, _)| is_unknown && *of == name);
+        let fallback = FALLBACKS.iter().find(|(enum_name, _)| is_unknown && *enum_name == name);
         let value = fallback.map_or(self.0, |(_, variant)| Value::from(*variant));
         value.deserialize_enum(name, variants, visitor)
     }

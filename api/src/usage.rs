@@ -24,7 +24,7 @@ pub struct Gauge {
 
 /// What is kept beside the records, outside the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct RetainedBytes {
     /// Bytes in use.
     pub used: u64,
 }
@@ -38,10 +38,10 @@ pub struct Usage {
     pub keys: Gauge,
     /// Changes of records, for those who follow them, at the member that answers.
     #[serde(default)]
-    pub history: Kept,
+    pub history: RetainedBytes,
     /// Tombstones: what is left of deleted records with a client's timestamp.
     #[serde(default)]
-    pub tombstones: Kept,
+    pub tombstones: RetainedBytes,
     /// What the tenant's configuration allows.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub limits: TenantLimits,

@@ -7,8 +7,8 @@ use axum::{Router, body::Bytes, routing};
 use kvfleet_local_cluster::{ports, process::Process};
 
 use super::{
-    cluster::{Cluster, Directory, System},
-    request::VALUE,
+    cluster::{Cluster, System, TempDir},
+    request::VALUE_BYTES,
 };
 
 /// The hidden command of `kvbench` that serves it.
@@ -21,7 +21,7 @@ pub const COMMAND: &str = "serve-bare";
 pub fn serve(port: u16) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
-        let value = Bytes::from_static(&[b'v'; VALUE]);
+        let value = Bytes::from_static(&[b'v'; VALUE_BYTES]);
         let router = Router::new().route("/api/v1/tenants/{tenant}/keys/{*key}", routing::get(move || async move { value }));
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         axum::serve(listener, router).await?;
@@ -34,10 +34,10 @@ pub fn serve(port: u16) -> Result<()> {
 /// # Errors
 /// When it does not come up.
 pub fn start(parent: &Path) -> Result<Cluster> {
-    let directory = Directory::new(parent, "bare")?;
-    let port = ports::free(1, 18_000)?;
+    let directory = TempDir::new(parent, "bare")?;
+    let port = ports::find_free(1, 18_000)?;
     let mut command = Command::new(env::current_exe()?);
     command.args([COMMAND, &port.to_string()]);
     let members = vec![Process::start(&mut command, &directory.path().join("bare.log"))?];
-    Cluster::formed(System::Bare, members, directory, String::new(), move |_| Some(port))
+    Cluster::from_members(System::Bare, members, directory, String::new(), move |_| Some(port))
 }

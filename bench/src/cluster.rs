@@ -11,19 +11,19 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use kvfleet_local_cluster::process::{Process, Usage};
+use kvfleet_local_cluster::process::{Process, ResourceUsage};
 
 use super::{
-    request::{Operation, Template, Tenant},
+    request::{Operation, Template, TenantAuth},
     response,
 };
 
 /// A new group of members answers within seconds; this is for a machine that is busy with something else.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two questions whether it is there.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A system is at rest when it uses less than this share of one processor.
-const AT_REST: f64 = 0.08;
+const IDLE_CPU_SHARE: f64 = 0.08;
 
 /// Which system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -58,11 +58,11 @@ pub struct Cluster {
     /// The leader's data port.
     pub address: SocketAddr,
     /// The data port of the member of that number, if it leads.
-    leads: Box<dyn Fn(usize) -> Option<u16>>,
+    leader_port: Box<dyn Fn(usize) -> Option<u16>>,
     /// What a client shows; only kvfleet asks for one.
     pub token: String,
     /// Everything that it keeps. Dropped last.
-    pub directory: Directory,
+    pub directory: TempDir,
 }
 
 impl Cluster {
@@ -71,27 +71,27 @@ impl Cluster {
     ///
     /// # Errors
     /// When they do not come up.
-    pub fn formed(
+    pub fn from_members(
         system: System,
         members: Vec<Process>,
-        directory: Directory,
+        directory: TempDir,
         token: String,
-        leads: impl Fn(usize) -> Option<u16> + 'static,
+        leader_port: impl Fn(usize) -> Option<u16> + 'static,
     ) -> Result<Cluster> {
         let mut cluster = Cluster {
             system,
             members,
             leader: 0,
             address: (Ipv4Addr::LOCALHOST, 0).into(),
-            leads: Box::new(leads),
+            leader_port: Box::new(leader_port),
             token,
             directory,
         };
         // The bare handler knows only reads.
         let operation = if system == System::Bare { Operation::Gets } else { Operation::Puts };
         let request = cluster.template(operation, 1);
-        cluster.await_leader("takes a request", |port| {
-            ask(port, request.clone().fill(0, &mut fastrand::Rng::new())).is_ok()
+        cluster.wait_for_leader("takes a request", |port| {
+            send_request(port, request.clone().fill(0, &mut fastrand::Rng::new())).is_ok()
         })?;
         Ok(cluster)
     }
@@ -101,7 +101,7 @@ impl Cluster {
         match self.system {
             System::Kvfleet | System::Bare => {
                 let (name, token) = ("acme", self.token.as_str());
-                Template::kvfleet(operation, &Tenant { name, token }, keys)
+                Template::kvfleet(operation, &TenantAuth { name, token }, keys)
             }
             System::Etcd => Template::etcd(operation, keys),
         }
@@ -111,15 +111,15 @@ impl Cluster {
     ///
     /// # Errors
     /// When no leader is found in time.
-    pub fn follow_leader(&mut self) -> Result<()> {
-        self.await_leader("has a leader", |_| true)
+    pub fn refresh_leader(&mut self) -> Result<()> {
+        self.wait_for_leader("has a leader", |_| true)
     }
 
-    fn await_leader(&mut self, what: &str, serves: impl Fn(u16) -> bool) -> Result<()> {
+    fn wait_for_leader(&mut self, what: &str, serves: impl Fn(u16) -> bool) -> Result<()> {
         let what = format!("{} {what}", self.system.name());
-        let numbers = 0..self.members.len();
-        (self.leader, self.address) = await_answer(&what, &mut self.members, || {
-            let (leader, port) = numbers.clone().find_map(|member| Some((member, (self.leads)(member)?)))?;
+        let indices = 0..self.members.len();
+        (self.leader, self.address) = poll_until(&what, &mut self.members, || {
+            let (leader, port) = indices.clone().find_map(|member| Some((member, (self.leader_port)(member)?)))?;
             serves(port).then(|| (leader, SocketAddr::from((Ipv4Addr::LOCALHOST, port))))
         })?;
         Ok(())
@@ -129,7 +129,7 @@ impl Cluster {
     ///
     /// # Errors
     /// When one has ended.
-    pub fn usage(&self) -> Result<Vec<Usage>> {
+    pub fn usage(&self) -> Result<Vec<ResourceUsage>> {
         self.members.iter().map(Process::usage).collect()
     }
 
@@ -137,14 +137,14 @@ impl Cluster {
     ///
     /// # Errors
     /// When a member has ended.
-    pub fn rest(&self) -> Result<bool> {
+    pub fn wait_idle(&self) -> Result<bool> {
         let cpu = || -> Result<f64> { Ok(self.usage()?.iter().map(|usage| usage.cpu).sum()) };
-        let patience = Instant::now() + Duration::from_secs(20);
-        let span = Duration::from_millis(500);
-        while Instant::now() < patience {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        let window = Duration::from_millis(500);
+        while Instant::now() < deadline {
             let before = cpu()?;
-            thread::sleep(span);
-            if cpu()? - before < AT_REST * span.as_secs_f64() {
+            thread::sleep(window);
+            if cpu()? - before < IDLE_CPU_SHARE * window.as_secs_f64() {
                 return Ok(true);
             }
         }
@@ -153,23 +153,23 @@ impl Cluster {
 }
 
 /// A directory that goes with this value.
-pub struct Directory(PathBuf);
+pub struct TempDir(PathBuf);
 
-impl Directory {
+impl TempDir {
     /// A new one below `parent`.
     ///
     /// # Errors
     /// When it cannot be made.
-    pub fn new(parent: &Path, name: &str) -> Result<Directory> {
+    pub fn new(parent: &Path, name: &str) -> Result<TempDir> {
         // Several clusters of one system may run at once.
-        static NUMBER: AtomicUsize = AtomicUsize::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+        static NEXT_ID: AtomicUsize = AtomicUsize::new(0);
+        let number = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("kvbench-{}-{number}-{name}", std::process::id()));
         if path.exists() {
             fs::remove_dir_all(&path)?;
         }
         fs::create_dir_all(&path).with_context(|| format!("cannot make {}", path.display()))?;
-        Ok(Directory(path))
+        Ok(TempDir(path))
     }
 
     /// Where it is.
@@ -178,7 +178,7 @@ impl Directory {
     }
 }
 
-impl Drop for Directory {
+impl Drop for TempDir {
     fn drop(&mut self) {
         // What cannot be removed is below target/, where `cargo clean` finds it.
         let _ = fs::remove_dir_all(&self.0);
@@ -189,21 +189,21 @@ impl Drop for Directory {
 ///
 /// # Errors
 /// When there is none in time or a member has ended; it names the end of the members' output.
-pub fn await_answer<T>(what: &str, members: &mut [Process], question: impl Fn() -> Option<T>) -> Result<T> {
-    let begin = Instant::now();
+pub fn poll_until<T>(what: &str, members: &mut [Process], poll: impl Fn() -> Option<T>) -> Result<T> {
+    let started = Instant::now();
     loop {
-        if let Some(answer) = question() {
-            return Ok(answer);
+        if let Some(value) = poll() {
+            return Ok(value);
         }
         for member in members.iter_mut() {
-            if let Some(status) = member.ended()? {
-                bail!("{what}: a member has ended with {status}; its output is\n{}", member.last_words());
+            if let Some(status) = member.try_wait()? {
+                bail!("{what}: a member has ended with {status}; its output is\n{}", member.log_tail());
             }
         }
-        if begin.elapsed() > PATIENCE {
-            bail!("{what}: not within {PATIENCE:?}");
+        if started.elapsed() > STARTUP_TIMEOUT {
+            bail!("{what}: not within {STARTUP_TIMEOUT:?}");
         }
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -211,25 +211,25 @@ pub fn await_answer<T>(what: &str, members: &mut [Process], question: impl Fn() 
 ///
 /// # Errors
 /// When no one is there, or the status is not 2xx.
-pub fn ask(port: u16, request: &[u8]) -> Result<Vec<u8>> {
+pub fn send_request(port: u16, request: &[u8]) -> Result<Vec<u8>> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(request)?;
     let mut bytes = Vec::new();
-    let mut part = [0; 4096];
-    let answer = loop {
-        if let Some(answer) = response::parse(&bytes)? {
-            break answer;
+    let mut chunk = [0; 4096];
+    let parsed = loop {
+        if let Some(parsed) = response::parse(&bytes)? {
+            break parsed;
         }
-        match stream.read(&mut part)? {
+        match stream.read(&mut chunk)? {
             0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-            read => bytes.extend_from_slice(part.get(..read).unwrap_or_default()),
+            read => bytes.extend_from_slice(chunk.get(..read).unwrap_or_default()),
         }
     };
-    let body = bytes.get(answer.length - answer.body..answer.length).unwrap_or_default().to_vec();
-    if !(200..300).contains(&answer.status) {
-        bail!("{}: {}", answer.status, String::from_utf8_lossy(&body));
+    let body = bytes.get(parsed.length - parsed.body..parsed.length).unwrap_or_default().to_vec();
+    if !(200..300).contains(&parsed.status) {
+        bail!("{}: {}", parsed.status, String::from_utf8_lossy(&body));
     }
     Ok(body)
 }

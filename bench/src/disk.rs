@@ -8,13 +8,13 @@ use std::{fs, os::unix::fs::MetadataExt, path::Path};
 use anyhow::{Context, Result};
 
 /// Of `/sys/dev/block/*/stat`, whatever the device's own sectors are.
-const SECTOR: u64 = 512;
+const SECTOR_BYTES: u64 = 512;
 
 /// Bytes written so far to the device that holds `directory`; none when it is on no device (in memory).
 ///
 /// # Errors
 /// When the kernel's counters cannot be read.
-pub fn written(directory: &Path) -> Result<Option<u64>> {
+pub fn bytes_written(directory: &Path) -> Result<Option<u64>> {
     let device = fs::metadata(directory)?.dev();
     // As glibc's major() and minor().
     let major = ((device >> 8) & 0xfff) | ((device >> 32) & !0xfff);
@@ -27,7 +27,7 @@ pub fn written(directory: &Path) -> Result<Option<u64>> {
         .nth(6)
         .context("a device has a counter of sectors")?
         .parse()?;
-    Ok(Some(sectors * SECTOR))
+    Ok(Some(sectors * SECTOR_BYTES))
 }
 
 #[cfg(test)]
@@ -37,16 +37,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_flushed_is_counted_and_memory_is_no_disk() {
-        assert_eq!(written(Path::new("/proc")).unwrap(), None);
+    fn counts_flushed_bytes_and_ignores_in_memory_file_systems() {
+        assert_eq!(bytes_written(Path::new("/proc")).unwrap(), None);
         let path = std::env::temp_dir().join(format!("kvbench-disk-{}", std::process::id()));
-        let Some(before) = written(&std::env::temp_dir()).unwrap() else {
+        let Some(before) = bytes_written(&std::env::temp_dir()).unwrap() else {
             return;
         };
         let mut file = File::create(&path).unwrap();
         file.write_all(&vec![7; 4 << 20]).unwrap();
         file.sync_all().unwrap();
-        let after = written(&std::env::temp_dir()).unwrap().unwrap();
+        let after = bytes_written(&std::env::temp_dir()).unwrap().unwrap();
         fs::remove_file(&path).unwrap();
         assert!(after - before >= 4 << 20, "{before} {after}");
     }

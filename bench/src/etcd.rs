@@ -10,10 +10,10 @@ use anyhow::{Result, bail};
 use kvfleet_local_cluster::{ports, process::Process};
 use serde::Deserialize;
 
-use super::cluster::{Cluster, Directory, System, ask};
+use super::cluster::{Cluster, System, TempDir, send_request};
 
 /// Where `dev/cluster/build etcd` puts the server.
-pub fn built() -> PathBuf {
+pub fn default_binary() -> PathBuf {
     let cache = env::var_os("KIND_CACHE").map(PathBuf::from).unwrap_or_else(|| {
         let caches = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
         let home = env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
@@ -39,13 +39,13 @@ struct Header {
 ///
 /// # Errors
 /// When the program is not there or is older than 3.6, or they do not come up.
-pub fn start(program: &Path, parent: &Path, members: usize) -> Result<Cluster> {
-    if !program.exists() {
-        bail!("{} is not there: dev/cluster/build etcd", program.display());
+pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
+    if !binary.exists() {
+        bail!("{} is not there: dev/cluster/build etcd", binary.display());
     }
-    let directory = Directory::new(parent, "etcd")?;
+    let directory = TempDir::new(parent, "etcd")?;
     let root = directory.path();
-    let base = ports::free(2 * members as u16, 9_000)?;
+    let base = ports::find_free(2 * members as u16, 9_000)?;
     let client = move |member: usize| base + 2 * member as u16;
     let peer = |member: usize| format!("http://127.0.0.1:{}", client(member) + 1);
     let name = |member: usize| format!("n{}", member + 1);
@@ -53,12 +53,12 @@ pub fn start(program: &Path, parent: &Path, members: usize) -> Result<Cluster> {
 
     let mut processes = Vec::new();
     for member in 0..members {
-        let here = format!("http://127.0.0.1:{}", client(member));
-        let mut command = Command::new(program);
+        let client_url = format!("http://127.0.0.1:{}", client(member));
+        let mut command = Command::new(binary);
         command
             .args(["--name", &name(member), "--data-dir"])
             .arg(root.join(name(member)))
-            .args(["--listen-client-urls", &here, "--advertise-client-urls", &here])
+            .args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url])
             .args(["--listen-peer-urls", &peer(member), "--initial-advertise-peer-urls", &peer(member)])
             .args(["--initial-cluster", &group.join(","), "--initial-cluster-state", "new"])
             .args(["--initial-cluster-token", "t1", "--quota-backend-bytes", "4294967296"])
@@ -66,20 +66,20 @@ pub fn start(program: &Path, parent: &Path, members: usize) -> Result<Cluster> {
         processes.push(Process::start(&mut command, &root.join(format!("{}.log", name(member))))?);
     }
 
-    let leads = move |member| {
+    let leader_port = move |member| {
         let status = status(client(member)).ok()?;
         (status.leader == status.header.member_id).then(|| client(member))
     };
-    let cluster = Cluster::formed(System::Etcd, processes, directory, String::new(), leads)?;
+    let cluster = Cluster::from_members(System::Etcd, processes, directory, String::new(), leader_port)?;
     let version = status(cluster.address.port())?.version;
     let mut parts = version.split('.').map(|part| part.parse::<u32>().unwrap_or_default());
     if (parts.next(), parts.next()) < (Some(3), Some(6)) {
-        bail!("{} is etcd {version}; the benchmark wants 3.6 or newer", program.display());
+        bail!("{} is etcd {version}; the benchmark wants 3.6 or newer", binary.display());
     }
     Ok(cluster)
 }
 
 fn status(port: u16) -> Result<Status> {
     let request = b"POST /v3/maintenance/status HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2\r\n\r\n{}";
-    Ok(serde_json::from_slice(&ask(port, request)?)?)
+    Ok(serde_json::from_slice(&send_request(port, request)?)?)
 }

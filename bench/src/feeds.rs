@@ -1,6 +1,6 @@
 //! What feeds of changes cost: the memory of an idle one, what thousands of idle ones do to reads, and what a hundred that follow do to writes.
 //!
-//! In: how many. Out: four figures with and without them ([`Report`]). All feeds are open at the leader, which has most to do. The feeds and the
+//! In: how many. Out: four figures with and without them ([`FeedReport`]). All feeds are open at the leader, which has most to do. The feeds and the
 //! load share the machine with the members. Absent: what is good enough.
 
 use std::{
@@ -19,25 +19,25 @@ use anyhow::{Context, Result, anyhow, ensure};
 
 use super::{
     cluster::Cluster,
-    kvfleet::Feeding,
-    point::{self, Shape},
-    programs::Programs,
+    kvfleet::FeedCluster,
+    launcher::Launcher,
     request::Operation,
     response,
+    workload::{self, Workload},
 };
 
 /// Idle feeds of one tenant: a tenant alone may have no more than half of a member's connections.
-const OF_A_TENANT: usize = 500;
+const FEEDS_PER_TENANT: usize = 500;
 /// Connections that write.
 const WRITERS: u64 = 64;
 /// How often a write says when it was sent.
-const PROBES: Duration = Duration::from_millis(50);
-const PROBE: &str = "\"key\":\"probe\"";
-const VALUE: &str = "\"value\":\"";
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+const PROBE_KEY: &str = "\"key\":\"probe\"";
+const VALUE_FIELD: &str = "\"value\":\"";
 
 /// How much of it.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Plan {
+pub struct FeedOptions {
     /// Feeds on which nothing happens.
     #[arg(long, default_value_t = 5_000)]
     pub idle: usize,
@@ -63,8 +63,8 @@ pub struct Plan {
 
 /// What was measured.
 #[derive(Clone, Debug)]
-pub struct Report {
-    plan: Plan,
+pub struct FeedReport {
+    options: FeedOptions,
     /// Of the leader's memory, for one idle feed.
     idle_bytes: u64,
     /// p99 of gets without idle feeds and with them, milliseconds.
@@ -72,15 +72,15 @@ pub struct Report {
     /// Writes in a second without feeds that follow and with them.
     writes: [f64; 2],
     /// The longest time from a write to its change at a feed.
-    behind: Duration,
+    max_lag: Duration,
     /// Changes that each feed has seen of those that were looked for: the fewest.
-    seen: u64,
+    probes: u64,
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for FeedReport {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Plan { idle, following, .. } = &self.plan;
-        let [alone, beside] = self.gets_p99_ms;
+        let FeedOptions { idle, following, .. } = &self.options;
+        let [baseline, with_feeds] = self.gets_p99_ms;
         writeln!(
             formatter,
             "an idle feed takes {:.1} KB of the leader's memory",
@@ -88,19 +88,19 @@ impl fmt::Display for Report {
         )?;
         writeln!(
             formatter,
-            "p99 of gets: {alone:.2} ms alone, {beside:.2} ms beside {idle} idle feeds ({:+.0}%)",
-            (beside / alone - 1.0) * 100.0
+            "p99 of gets: {baseline:.2} ms alone, {with_feeds:.2} ms beside {idle} idle feeds ({:+.0}%)",
+            (with_feeds / baseline - 1.0) * 100.0
         )?;
-        let [alone, beside] = self.writes;
+        let [baseline, with_feeds] = self.writes;
         writeln!(
             formatter,
-            "writes: {alone:.0}/s alone, {beside:.0}/s with {following} feeds that follow ({:.0}%)",
-            beside / alone * 100.0
+            "writes: {baseline:.0}/s alone, {with_feeds:.0}/s with {following} feeds that follow ({:.0}%)",
+            with_feeds / baseline * 100.0
         )?;
-        let (behind, seen) = (self.behind.as_millis(), self.seen);
+        let (max_lag, probes) = (self.max_lag.as_millis(), self.probes);
         write!(
             formatter,
-            "the slowest feed was {behind} ms behind, and saw at least {seen} marked writes"
+            "the slowest feed was {max_lag} ms behind, and saw at least {probes} marked writes"
         )
     }
 }
@@ -109,60 +109,60 @@ impl fmt::Display for Report {
 ///
 /// # Errors
 /// When the members do not come up, or take no more connections.
-pub fn run(programs: &Programs, plan: &Plan) -> Result<Report> {
-    let tenants = plan.idle.div_ceil(OF_A_TENANT);
-    let Feeding { mut cluster, tokens } = programs.start_with_followers(plan.members, tenants)?;
-    point::fill(&mut cluster, plan.keys)?;
-    cluster.rest()?;
-    let gets = Shape {
+pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
+    let tenants = options.idle.div_ceil(FEEDS_PER_TENANT);
+    let FeedCluster { mut cluster, tokens } = launcher.start_with_followers(options.members, tenants)?;
+    workload::fill(&mut cluster, options.keys)?;
+    cluster.wait_idle()?;
+    let gets = Workload {
         operation: Operation::Gets,
-        connections: plan.connections,
+        connections: options.connections,
         threads: 2,
-        keys: plan.keys,
+        keys: options.keys,
         warm_up: Duration::from_secs(1),
-        counted: Duration::from_secs(plan.seconds),
+        duration: Duration::from_secs(options.seconds),
     };
-    let alone = point::measure(&mut cluster, &gets)?;
-    let before = resident(&cluster)?;
-    let idle = (0..plan.idle).map(|number| {
-        let (name, token) = tokens.get(number / OF_A_TENANT).context("a tenant for each idle feed")?;
-        open(cluster.address, name, token).with_context(|| format!("idle feed {number}; `ulimit -n` must be above their number"))
+    let baseline = workload::measure(&mut cluster, &gets)?;
+    let before = leader_rss(&cluster)?;
+    let idle = (0..options.idle).map(|number| {
+        let (name, token) = tokens.get(number / FEEDS_PER_TENANT).context("a tenant for each idle feed")?;
+        open_feed(cluster.address, name, token).with_context(|| format!("idle feed {number}; `ulimit -n` must be above their number"))
     });
     let idle = idle.collect::<Result<Vec<_>>>()?;
-    let idle_bytes = resident(&cluster)?.saturating_sub(before) / (plan.idle as u64).max(1);
-    let beside = point::measure(&mut cluster, &gets)?;
+    let idle_bytes = leader_rss(&cluster)?.saturating_sub(before) / (options.idle as u64).max(1);
+    let with_feeds = workload::measure(&mut cluster, &gets)?;
     drop(idle);
 
-    let (rate_alone, _) = write(&cluster, plan, Instant::now())?;
-    let begin = Instant::now();
-    let ends = Arc::new(AtomicBool::new(false));
-    let feeds = (0..plan.following).map(|_| {
-        let feed = open(cluster.address, "acme", &cluster.token)?;
-        let ends = Arc::clone(&ends);
-        Ok(thread::spawn(move || follow(feed, begin, &ends)))
+    let (base_rate, _) = write_load(&cluster, options, Instant::now())?;
+    let origin = Instant::now();
+    let stop = Arc::new(AtomicBool::new(false));
+    let feeds = (0..options.following).map(|_| {
+        let feed = open_feed(cluster.address, "acme", &cluster.token)?;
+        let stop = Arc::clone(&stop);
+        Ok(thread::spawn(move || follow(feed, origin, &stop)))
     });
     let feeds = feeds.collect::<Result<Vec<_>>>()?;
-    let (rate_beside, sent) = write(&cluster, plan, begin)?;
-    ends.store(true, Ordering::Relaxed);
+    let (feed_rate, sent) = write_load(&cluster, options, origin)?;
+    stop.store(true, Ordering::Relaxed);
     // The last one ends their wait.
-    probe(&mut connect(cluster.address)?, &cluster.token, begin)?;
-    let (mut behind, mut seen) = (Duration::ZERO, sent);
+    send_probe(&mut connect(cluster.address)?, &cluster.token, origin)?;
+    let (mut max_lag, mut probes) = (Duration::ZERO, sent);
     for feed in feeds {
-        let followed = join(feed)??;
-        behind = behind.max(followed.0);
-        seen = seen.min(followed.1);
+        let result = join(feed)??;
+        max_lag = max_lag.max(result.0);
+        probes = probes.min(result.1);
     }
-    Ok(Report {
-        plan: plan.clone(),
+    Ok(FeedReport {
+        options: options.clone(),
         idle_bytes,
-        gets_p99_ms: [alone.p99_ms, beside.p99_ms],
-        writes: [rate_alone, rate_beside],
-        behind,
-        seen,
+        gets_p99_ms: [baseline.p99_ms, with_feeds.p99_ms],
+        writes: [base_rate, feed_rate],
+        max_lag,
+        probes,
     })
 }
 
-fn resident(cluster: &Cluster) -> Result<u64> {
+fn leader_rss(cluster: &Cluster) -> Result<u64> {
     Ok(cluster.usage()?.get(cluster.leader).context("the leader")?.resident)
 }
 
@@ -174,41 +174,41 @@ fn connect(address: SocketAddr) -> Result<TcpStream> {
 }
 
 /// A stream of changes whose first line has come.
-fn open(address: SocketAddr, tenant: &str, token: &str) -> Result<TcpStream> {
+fn open_feed(address: SocketAddr, tenant: &str, token: &str) -> Result<TcpStream> {
     let mut stream = connect(address)?;
     let request = format!(
         "GET /api/v1/tenants/{tenant}/changes HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\nAccept: application/x-ndjson\r\n\r\n"
     );
     stream.write_all(request.as_bytes())?;
-    let mut answer = Vec::new();
-    let mut piece = [0; 4 << 10];
-    while !answer.windows(8).any(|bytes| bytes == b"bookmark") {
-        let read = stream.read(&mut piece)?;
-        ensure!(read > 0, "the feed ended: {}", String::from_utf8_lossy(&answer));
-        answer.extend_from_slice(piece.get(..read).unwrap_or_default());
-        let refused = answer.starts_with(b"HTTP/1.1 ") && !answer.starts_with(b"HTTP/1.1 200");
-        ensure!(!refused, "the feed was refused: {}", String::from_utf8_lossy(&answer));
+    let mut received = Vec::new();
+    let mut chunk = [0; 4 << 10];
+    while !received.windows(8).any(|bytes| bytes == b"bookmark") {
+        let read = stream.read(&mut chunk)?;
+        ensure!(read > 0, "the feed ended: {}", String::from_utf8_lossy(&received));
+        received.extend_from_slice(chunk.get(..read).unwrap_or_default());
+        let rejected = received.starts_with(b"HTTP/1.1 ") && !received.starts_with(b"HTTP/1.1 200");
+        ensure!(!rejected, "the feed was refused: {}", String::from_utf8_lossy(&received));
     }
     Ok(stream)
 }
 
 /// Reads until the end, and finds marked writes: how late the latest came, and how many.
-fn follow(mut feed: TcpStream, begin: Instant, ends: &AtomicBool) -> Result<(Duration, u64)> {
-    let (mut behind, mut seen) = (Duration::ZERO, 0);
+fn follow(mut feed: TcpStream, origin: Instant, stop: &AtomicBool) -> Result<(Duration, u64)> {
+    let (mut max_lag, mut probes) = (Duration::ZERO, 0);
     let mut text = Vec::new();
-    let mut piece = vec![0; 256 << 10];
+    let mut chunk = vec![0; 256 << 10];
     loop {
-        let read = feed.read(&mut piece).context("a feed that follows")?;
+        let read = feed.read(&mut chunk).context("a feed that follows")?;
         ensure!(read > 0, "a feed that follows has ended");
-        text.extend_from_slice(piece.get(..read).unwrap_or_default());
-        let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
-        let lines = String::from_utf8_lossy(text.get(..whole).unwrap_or_default()).into_owned();
-        text.drain(..whole);
-        for sent in lines.split(PROBE).skip(1).filter_map(sent_at) {
-            behind = behind.max(begin.elapsed().saturating_sub(sent));
-            seen += 1;
-            if ends.load(Ordering::Relaxed) {
-                return Ok((behind, seen));
+        text.extend_from_slice(chunk.get(..read).unwrap_or_default());
+        let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+        let lines = String::from_utf8_lossy(text.get(..complete).unwrap_or_default()).into_owned();
+        text.drain(..complete);
+        for sent in lines.split(PROBE_KEY).skip(1).filter_map(sent_at) {
+            max_lag = max_lag.max(origin.elapsed().saturating_sub(sent));
+            probes += 1;
+            if stop.load(Ordering::Relaxed) {
+                return Ok((max_lag, probes));
             }
         }
     }
@@ -216,75 +216,75 @@ fn follow(mut feed: TcpStream, begin: Instant, ends: &AtomicBool) -> Result<(Dur
 
 /// What a marked write says, in the text behind its key. A change names the key twice.
 fn sent_at(rest: &str) -> Option<Duration> {
-    let (_, value) = rest.split_once(VALUE)?;
+    let (_, value) = rest.split_once(VALUE_FIELD)?;
     let digits = value.split('"').next()?;
     digits.parse().ok().map(Duration::from_micros)
 }
 
 /// Writes at the wanted pace. Answers how many a second there were, and how many were marked.
-fn write(cluster: &Cluster, plan: &Plan, begin: Instant) -> Result<(f64, u64)> {
+fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Result<(f64, u64)> {
     // Templates and connections first: they take their time.
-    let ready = (0..WRITERS).map(|_| Ok((connect(cluster.address)?, cluster.template(Operation::Puts, plan.keys))));
-    let ready = ready.collect::<Result<Vec<_>>>()?;
-    let span = Duration::from_secs(plan.seconds);
-    let until = Instant::now() + span;
-    let pause = Duration::from_secs_f64(WRITERS as f64 / plan.writes.max(1) as f64);
+    let clients = (0..WRITERS).map(|_| Ok((connect(cluster.address)?, cluster.template(Operation::Puts, options.keys))));
+    let clients = clients.collect::<Result<Vec<_>>>()?;
+    let duration = Duration::from_secs(options.seconds);
+    let deadline = Instant::now() + duration;
+    let interval = Duration::from_secs_f64(WRITERS as f64 / options.writes.max(1) as f64);
     let written = Arc::new(AtomicU64::new(0));
     let mut writers: Vec<JoinHandle<Result<()>>> = Vec::new();
-    for (mut stream, mut template) in ready {
-        let keys = plan.keys;
+    for (mut stream, mut template) in clients {
+        let keys = options.keys;
         let written = Arc::clone(&written);
         writers.push(thread::spawn(move || {
             let mut rng = fastrand::Rng::new();
-            let mut next = Instant::now() + pause.mul_f64(rng.f64());
-            while next < until {
+            let mut next = Instant::now() + interval.mul_f64(rng.f64());
+            while next < deadline {
                 thread::sleep(next.saturating_duration_since(Instant::now()));
-                next += pause;
-                ask(&mut stream, template.fill(rng.usize(..keys), &mut rng))?;
-                if Instant::now() < until {
+                next += interval;
+                round_trip(&mut stream, template.fill(rng.usize(..keys), &mut rng))?;
+                if Instant::now() < deadline {
                     written.fetch_add(1, Ordering::Relaxed);
                 }
             }
             Ok(())
         }));
     }
-    let (mut stream, mut marked) = (connect(cluster.address)?, 0);
-    while Instant::now() < until {
-        probe(&mut stream, &cluster.token, begin)?;
-        marked += 1;
-        thread::sleep(PROBES);
+    let (mut stream, mut probes_sent) = (connect(cluster.address)?, 0);
+    while Instant::now() < deadline {
+        send_probe(&mut stream, &cluster.token, origin)?;
+        probes_sent += 1;
+        thread::sleep(PROBE_INTERVAL);
     }
     for writer in writers {
         join(writer)??;
     }
-    Ok((written.load(Ordering::Relaxed) as f64 / span.as_secs_f64(), marked))
+    Ok((written.load(Ordering::Relaxed) as f64 / duration.as_secs_f64(), probes_sent))
 }
 
 /// A write whose value is when it was sent.
-fn probe(stream: &mut TcpStream, token: &str, begin: Instant) -> Result<()> {
-    let value = begin.elapsed().as_micros().to_string();
+fn send_probe(stream: &mut TcpStream, token: &str, origin: Instant) -> Result<()> {
+    let value = origin.elapsed().as_micros().to_string();
     let request = format!(
         "PUT /api/v1/tenants/acme/keys/probe HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\nContent-Type: text/plain\r\n\
          Content-Length: {}\r\n\r\n{value}",
         value.len()
     );
-    ask(stream, request.as_bytes())
+    round_trip(stream, request.as_bytes())
 }
 
 /// One request and its answer.
-fn ask(stream: &mut TcpStream, request: &[u8]) -> Result<()> {
+fn round_trip(stream: &mut TcpStream, request: &[u8]) -> Result<()> {
     stream.write_all(request)?;
-    let mut answer = Vec::new();
-    let mut piece = [0; 4 << 10];
+    let mut received = Vec::new();
+    let mut chunk = [0; 4 << 10];
     loop {
-        let read = stream.read(&mut piece)?;
+        let read = stream.read(&mut chunk)?;
         ensure!(read > 0, "a connection that writes was closed");
-        answer.extend_from_slice(piece.get(..read).unwrap_or_default());
-        if let Some(found) = response::parse(&answer)? {
+        received.extend_from_slice(chunk.get(..read).unwrap_or_default());
+        if let Some(parsed) = response::parse(&received)? {
             ensure!(
-                (200..300).contains(&found.status),
+                (200..300).contains(&parsed.status),
                 "a write was refused: {}",
-                String::from_utf8_lossy(&answer)
+                String::from_utf8_lossy(&received)
             );
             return Ok(());
         }
@@ -300,10 +300,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marked_write_says_when_it_was_sent() {
+    fn probe_carries_its_send_time() {
         let line =
             r#"{"type":"put","key":"probe","revision":7,"time":"x","item":{"key":"probe","kind":"string","value":"1500","revision":7}}"#;
-        let found: Vec<_> = line.split(PROBE).skip(1).filter_map(sent_at).collect();
-        assert_eq!(found, [Duration::from_micros(1_500)]);
+        let times: Vec<_> = line.split(PROBE_KEY).skip(1).filter_map(sent_at).collect();
+        assert_eq!(times, [Duration::from_micros(1_500)]);
     }
 }

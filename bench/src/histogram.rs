@@ -5,7 +5,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 /// Nanoseconds up to an hour.
-const LONGEST: u64 = 3_600_000_000_000;
+const MAX_LATENCY_NS: u64 = 3_600_000_000_000;
 
 /// Counted latencies.
 #[derive(Clone)]
@@ -13,7 +13,7 @@ pub struct Latencies(Histogram<u32>);
 
 impl Default for Latencies {
     fn default() -> Self {
-        Latencies(Histogram::new_with_bounds(1, LONGEST, 2).expect("bounds that are apart"))
+        Latencies(Histogram::new_with_bounds(1, MAX_LATENCY_NS, 2).expect("bounds that are apart"))
     }
 }
 
@@ -24,13 +24,13 @@ impl Latencies {
     }
 
     /// Adds what another has counted.
-    pub fn add(&mut self, other: &Latencies) {
+    pub fn merge(&mut self, other: &Latencies) {
         self.0.add(&other.0).expect("all have the same bounds");
     }
 
     /// Milliseconds that this share (0 to 1) of all did not exceed; 0 when none was counted.
-    pub fn quantile_ms(&self, share: f64) -> f64 {
-        self.0.value_at_quantile(share) as f64 / 1e6
+    pub fn quantile_ms(&self, quantile: f64) -> f64 {
+        self.0.value_at_quantile(quantile) as f64 / 1e6
     }
 }
 
@@ -39,16 +39,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_of_all_is_no_slower_than_its_quantile() {
-        let (mut one, mut other) = (Latencies::default(), Latencies::default());
+    fn merged_quantiles_are_within_one_percent() {
+        let (mut first, mut second) = (Latencies::default(), Latencies::default());
         for ms in 1..=500 {
-            one.record(Duration::from_millis(ms));
-            other.record(Duration::from_millis(500 + ms));
+            first.record(Duration::from_millis(ms));
+            second.record(Duration::from_millis(500 + ms));
         }
-        one.add(&other);
-        for (share, ms) in [(0.5, 500.0), (0.99, 990.0), (1.0, 1000.0)] {
-            let found = one.quantile_ms(share);
-            assert!(found >= ms && found <= ms * 1.01, "{share}: {found}");
+        first.merge(&second);
+        for (quantile, ms) in [(0.5, 500.0), (0.99, 990.0), (1.0, 1000.0)] {
+            let actual = first.quantile_ms(quantile);
+            assert!(actual >= ms && actual <= ms * 1.01, "{quantile}: {actual}");
         }
         assert!(Latencies::default().quantile_ms(0.5).abs() < f64::EPSILON);
     }

@@ -8,19 +8,19 @@
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod bare;
-pub mod beside;
 pub mod cluster;
+pub mod compare;
 pub mod disk;
 pub mod etcd;
 pub mod feeds;
 pub mod histogram;
 pub mod kvfleet;
+pub mod launcher;
 pub mod load;
 pub mod migration;
 pub mod neighbours;
-pub mod point;
-pub mod programs;
 pub mod report;
 pub mod request;
 pub mod response;
 pub mod suite;
+pub mod workload;

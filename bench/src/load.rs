@@ -21,21 +21,21 @@ use tokio::{
 use super::{histogram::Latencies, request::Template, response};
 
 /// More than any answer to a 256-byte value, so that one read takes it whole.
-const BUFFER: usize = 16 << 10;
+const BUFFER_BYTES: usize = 16 << 10;
 /// Keeps a refused connection from becoming a busy loop.
-const RECONNECT: Duration = Duration::from_millis(5);
+const RECONNECT_DELAY: Duration = Duration::from_millis(5);
 /// So long a connection may be refused before the load gives up.
-const REFUSED: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a load runs, and over which keys.
 #[derive(Clone, Copy, Debug)]
-pub enum Until {
+pub enum LoadMode {
     /// Keys at random; what is answered in the first span is not counted.
-    Time {
+    Timed {
         /// Not counted.
         warm_up: Duration,
         /// Counted.
-        counted: Duration,
+        duration: Duration,
     },
     /// Each key once.
     EachKey,
@@ -53,14 +53,14 @@ pub struct Load {
     /// Threads that drive them.
     pub threads: usize,
     /// For how long.
-    pub until: Until,
+    pub mode: LoadMode,
 }
 
 /// What the load saw.
 #[derive(Clone, Default)]
-pub struct Tally {
+pub struct LoadStats {
     /// Good answers in the counted span.
-    pub answered: u64,
+    pub measured: u64,
     /// Good answers in all.
     pub total: u64,
     /// Latencies of the good answers.
@@ -69,18 +69,18 @@ pub struct Tally {
     pub errors: BTreeMap<String, u64>,
 }
 
-impl Tally {
+impl LoadStats {
     /// Adds what another load saw.
-    pub fn add(&mut self, other: &Tally) {
-        self.answered += other.answered;
+    pub fn merge(&mut self, other: &LoadStats) {
+        self.measured += other.measured;
         self.total += other.total;
-        self.latencies.add(&other.latencies);
+        self.latencies.merge(&other.latencies);
         for (kind, count) in &other.errors {
             *self.errors.entry(kind.clone()).or_default() += count;
         }
     }
 
-    fn fault(&mut self, kind: impl Into<String>) {
+    fn record_error(&mut self, kind: impl Into<String>) {
         *self.errors.entry(kind.into()).or_default() += 1;
     }
 }
@@ -89,80 +89,80 @@ impl Tally {
 ///
 /// # Errors
 /// When no connection can be made, or a sample cannot be taken.
-pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(Tally, T, T)> {
+pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
     let threads = load.threads.clamp(1, load.connections.max(1));
     let ready = Arc::new(Barrier::new(threads + 1));
     let mut workers = Vec::new();
     for thread in 0..threads {
-        let numbers: Vec<usize> = (thread..load.connections).step_by(threads).collect();
+        let ids: Vec<usize> = (thread..load.connections).step_by(threads).collect();
         let (load, ready) = (load.clone(), Arc::clone(&ready));
-        workers.push(thread::spawn(move || drive(&numbers, &load, &ready)));
+        workers.push(thread::spawn(move || drive(&ids, &load, &ready)));
     }
     ready.wait();
-    let (before, after) = match load.until {
-        Until::Time { warm_up, counted } => {
+    let (before, after) = match load.mode {
+        LoadMode::Timed { warm_up, duration } => {
             thread::sleep(warm_up);
             let before = sample()?;
-            thread::sleep(counted);
+            thread::sleep(duration);
             (before, Some(sample()?))
         }
         // It ends with the last answer.
-        Until::EachKey => (sample()?, None),
+        LoadMode::EachKey => (sample()?, None),
     };
-    let mut tally = Tally::default();
+    let mut stats = LoadStats::default();
     for worker in workers {
-        tally.add(&worker.join().map_err(|_| anyhow!("a thread of the load panicked"))??);
+        stats.merge(&worker.join().map_err(|_| anyhow!("a thread of the load panicked"))??);
     }
     let after = after.map_or_else(sample, Ok)?;
-    Ok((tally, before, after))
+    Ok((stats, before, after))
 }
 
 /// One thread: its connections, side by side.
-fn drive(numbers: &[usize], load: &Load, ready: &Barrier) -> Result<Tally> {
+fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .context("a runtime for the load")?;
     let opened: Result<Vec<TcpStream>> = runtime.block_on(async {
         let mut streams = Vec::new();
-        for _ in numbers {
+        for _ in ids {
             streams.push(connect(load.address).await?);
         }
         Ok(streams)
     });
     // Every thread comes here, or the others would wait without end.
     ready.wait();
-    let begin = Instant::now();
-    let mut tally = Tally::default();
+    let started = Instant::now();
+    let mut stats = LoadStats::default();
     runtime.block_on(async {
         let mut tasks = Vec::new();
-        for (number, stream) in numbers.iter().zip(opened?) {
+        for (id, stream) in ids.iter().zip(opened?) {
             let connection = Connection {
                 stream,
                 load: load.clone(),
                 rng: fastrand::Rng::new(),
-                tally: Tally::default(),
-                buffer: vec![0; BUFFER],
-                held: 0,
+                stats: LoadStats::default(),
+                buffer: vec![0; BUFFER_BYTES],
+                filled: 0,
             };
-            tasks.push(tokio::spawn(connection.run(*number, begin)));
+            tasks.push(tokio::spawn(connection.run(*id, started)));
         }
         for task in tasks {
-            tally.add(&task.await??);
+            stats.merge(&task.await??);
         }
-        Ok(tally)
+        Ok(stats)
     })
 }
 
 async fn connect(address: SocketAddr) -> Result<TcpStream> {
-    let patience = Instant::now() + REFUSED;
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {
         match TcpStream::connect(address).await {
             Ok(stream) => {
                 stream.set_nodelay(true)?;
                 return Ok(stream);
             }
-            Err(_) if Instant::now() < patience => tokio::time::sleep(RECONNECT).await,
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(RECONNECT_DELAY).await,
             Err(error) => return Err(error).with_context(|| format!("{address} takes no connection")),
         }
     }
@@ -172,22 +172,22 @@ struct Connection {
     stream: TcpStream,
     load: Load,
     rng: fastrand::Rng,
-    tally: Tally,
+    stats: LoadStats,
     buffer: Vec<u8>,
-    held: usize,
+    filled: usize,
 }
 
 impl Connection {
-    async fn run(mut self, first: usize, begin: Instant) -> Result<Tally> {
-        let (from, to) = match self.load.until {
-            Until::Time { warm_up, counted } => (begin + warm_up, Some(begin + warm_up + counted)),
-            Until::EachKey => (begin, None),
+    async fn run(mut self, first: usize, started: Instant) -> Result<LoadStats> {
+        let (from, to) = match self.load.mode {
+            LoadMode::Timed { warm_up, duration } => (started + warm_up, Some(started + warm_up + duration)),
+            LoadMode::EachKey => (started, None),
         };
         let mut next = first;
-        let mut asked = Instant::now();
+        let mut sent_at = Instant::now();
         loop {
             let key = match to {
-                Some(to) if asked >= to => break,
+                Some(to) if sent_at >= to => break,
                 Some(_) => self.rng.usize(..self.load.template.keys()),
                 None if next >= self.load.template.keys() => break,
                 None => next,
@@ -195,51 +195,51 @@ impl Connection {
             next += self.load.connections;
             let outcome = self.exchange(key).await;
             let now = Instant::now();
-            let counted = now >= from && to.is_none_or(|to| now <= to);
+            let duration = now >= from && to.is_none_or(|to| now <= to);
             match outcome {
-                Ok(answer) if !(200..300).contains(&answer.status) => self.tally.fault(answer.status.to_string()),
-                Ok(answer) if answer.body < self.load.template.least_body => self.tally.fault("short"),
+                Ok(parsed) if !(200..300).contains(&parsed.status) => self.stats.record_error(parsed.status.to_string()),
+                Ok(parsed) if parsed.body < self.load.template.min_body_len => self.stats.record_error("short"),
                 Ok(_) => {
-                    self.tally.answered += u64::from(counted);
-                    self.tally.total += 1;
+                    self.stats.measured += u64::from(duration);
+                    self.stats.total += 1;
                     if now >= from {
-                        self.tally.latencies.record(now - asked);
+                        self.stats.latencies.record(now - sent_at);
                     }
                 }
                 Err(kind) => {
-                    self.tally.fault(kind);
-                    self.held = 0;
-                    tokio::time::sleep(RECONNECT).await;
+                    self.stats.record_error(kind);
+                    self.filled = 0;
+                    tokio::time::sleep(RECONNECT_DELAY).await;
                     self.stream = connect(self.load.address).await?;
                 }
             }
-            asked = now;
+            sent_at = now;
         }
-        Ok(self.tally)
+        Ok(self.stats)
     }
 
     /// One request and its answer; what went wrong otherwise.
-    async fn exchange(&mut self, key: usize) -> Result<response::Answer, &'static str> {
+    async fn exchange(&mut self, key: usize) -> Result<response::ParsedResponse, &'static str> {
         let request = self.load.template.fill(key, &mut self.rng);
         self.stream.write_all(request).await.map_err(|_| "broken")?;
         loop {
-            let held = self.buffer.get(..self.held).unwrap_or_default();
-            if let Some(answer) = response::parse(held).map_err(|_| "unreadable")? {
+            let filled = self.buffer.get(..self.filled).unwrap_or_default();
+            if let Some(parsed) = response::parse(filled).map_err(|_| "unreadable")? {
                 // One request at a time: nothing follows an answer.
-                if self.held != answer.length {
+                if self.filled != parsed.length {
                     return Err("unreadable");
                 }
-                self.held = 0;
-                return Ok(answer);
+                self.filled = 0;
+                return Ok(parsed);
             }
-            let room = self
+            let free_space = self
                 .buffer
-                .get_mut(self.held..)
-                .filter(|room| !room.is_empty())
+                .get_mut(self.filled..)
+                .filter(|free_space| !free_space.is_empty())
                 .ok_or("unreadable")?;
-            match self.stream.read(room).await {
+            match self.stream.read(free_space).await {
                 Ok(0) | Err(_) => return Err("broken"),
-                Ok(read) => self.held += read,
+                Ok(read) => self.filled += read,
             }
         }
     }

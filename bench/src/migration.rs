@@ -10,12 +10,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{group::Group, ports, process::Process};
+use kvfleet_local_cluster::{group::GroupConfig, ports, process::Process};
 
 use super::{
-    cluster::{Directory, ask, await_answer},
-    load::{self, Load, Until},
-    request::{Operation, Template, Tenant, VALUE},
+    cluster::{TempDir, poll_until, send_request},
+    load::{self, Load, LoadMode},
+    request::{Operation, Template, TenantAuth, VALUE_BYTES},
 };
 
 const TARGET_TIME: Duration = Duration::from_secs(60);
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Arguments of the benchmark.
 #[derive(clap::Args)]
-pub struct Plan {
+pub struct MigrationOptions {
     /// The `kvnode` of release 0.1.0.
     old: PathBuf,
     /// The `kvnode` that migrates.
@@ -42,13 +42,13 @@ pub struct Plan {
 ///
 /// # Errors
 /// When a record is missing afterwards, or the target is missed.
-pub fn run(plan: &Plan) -> Result<()> {
-    let directory = Directory::new(&plan.directory, "migration")?;
+pub fn run(options: &MigrationOptions) -> Result<()> {
+    let directory = TempDir::new(&options.directory, "migration")?;
     let root = directory.path();
-    let group = Group::new(&plan.old, root, "- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")?;
-    let port = ports::free(5, 0)?;
-    let start = |program: &Path, log: &str| {
-        let mut command = Command::new(program);
+    let group = GroupConfig::new(&options.old, root, "- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")?;
+    let port = ports::find_free(5, 0)?;
+    let start = |binary: &Path, log: &str| {
+        let mut command = Command::new(binary);
         command.args(group.arguments("a", &root.join("a"), &format!("a=127.0.0.1:{}", port + 4)));
         for (port, listener) in (port..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
             command.arg(format!("--{listener}=127.0.0.1:{port}"));
@@ -56,41 +56,41 @@ pub fn run(plan: &Plan) -> Result<()> {
         Process::start(&mut command, &root.join(log))
     };
 
-    let mut old = [start(&plan.old, "old.log")?];
-    let token = await_answer("0.1.0 writes a token", &mut old, || group.token("acme").ok())?;
-    let tenant = Tenant {
+    let mut old = [start(&options.old, "old.log")?];
+    let token = poll_until("0.1.0 writes a token", &mut old, || group.token("acme").ok())?;
+    let tenant = TenantAuth {
         name: "acme",
         token: &token,
     };
     let fill = Load {
         address: (Ipv4Addr::LOCALHOST, port).into(),
-        template: Template::kvfleet(Operation::Puts, &tenant, plan.records),
+        template: Template::kvfleet(Operation::Puts, &tenant, options.records),
         connections: 64,
         threads: 1,
-        until: Until::EachKey,
+        mode: LoadMode::EachKey,
     };
-    let (tally, (), ()) = load::run(&fill, || Ok(()))?;
-    ensure!(tally.errors.is_empty(), "0.1.0 refused writes: {:?}", tally.errors);
+    let (stats, (), ()) = load::run(&fill, || Ok(()))?;
+    ensure!(stats.errors.is_empty(), "0.1.0 refused writes: {:?}", stats.errors);
     drop(old);
 
-    let begun = Instant::now();
-    let mut new = start(&plan.new, "new.log")?;
+    let started = Instant::now();
+    let mut new = start(&options.new, "new.log")?;
     let log = || fs::read_to_string(root.join("new.log")).unwrap_or_default();
     wait_for(&mut new, || log().contains("the data is migrated"))?;
-    let migrated = (begun.elapsed(), peak_mebibytes(&new)?);
+    let migrated = (started.elapsed(), peak_mebibytes(&new)?);
     let usage = format!("GET /api/v1/tenants/acme/usage HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
     let mut body = String::new();
     wait_for(&mut new, || {
-        body = String::from_utf8_lossy(&ask(port, usage.as_bytes()).unwrap_or_default()).into_owned();
+        body = String::from_utf8_lossy(&send_request(port, usage.as_bytes()).unwrap_or_default()).into_owned();
         !body.is_empty()
     })?;
-    let serving = (begun.elapsed(), peak_mebibytes(&new)?);
+    let serving = (started.elapsed(), peak_mebibytes(&new)?);
     ensure!(
-        body.contains(&format!("\"keys\":{{\"used\":{},", plan.records)),
+        body.contains(&format!("\"keys\":{{\"used\":{},", options.records)),
         "records are missing: {body}"
     );
 
-    println!("{} records of {VALUE} bytes", plan.records);
+    println!("{} records of {VALUE_BYTES} bytes", options.records);
     println!("migrated after {:.1?}, peak RSS {} MiB", migrated.0, migrated.1);
     println!("serving  after {:.1?}, peak RSS {} MiB", serving.0, serving.1);
     ensure!(
@@ -101,13 +101,13 @@ pub fn run(plan: &Plan) -> Result<()> {
 }
 
 fn wait_for(process: &mut Process, mut condition: impl FnMut() -> bool) -> Result<()> {
-    let begun = Instant::now();
+    let started = Instant::now();
     while !condition() {
-        let is_running = process.ended()?.is_none();
+        let is_running = process.try_wait()?.is_none();
         ensure!(
-            is_running && begun.elapsed() < TIMEOUT,
+            is_running && started.elapsed() < TIMEOUT,
             "the member did not start: {}",
-            process.last_words()
+            process.log_tail()
         );
         thread::sleep(Duration::from_millis(20));
     }

@@ -15,14 +15,14 @@ use anyhow::Result;
 use super::{
     cluster::{Cluster, System},
     kvfleet,
-    load::{self, Load, Tally, Until},
-    programs::Programs,
-    request::{Operation, Template, Tenant},
+    launcher::Launcher,
+    load::{self, Load, LoadMode, LoadStats},
+    request::{Operation, Template, TenantAuth},
 };
 
 /// What to measure, and how.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Plan {
+pub struct NeighbourOptions {
     /// Which parts.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Hot, Part::Greedy, Part::Expiry, Part::Transfer])]
     pub parts: Vec<Part>,
@@ -53,8 +53,8 @@ pub enum Part {
     Transfer,
 }
 
-impl Plan {
-    fn span(&self) -> Duration {
+impl NeighbourOptions {
+    fn duration(&self) -> Duration {
         Duration::from_secs(self.seconds)
     }
 }
@@ -63,51 +63,51 @@ impl Plan {
 ///
 /// # Errors
 /// When a system cannot be started or measured.
-pub fn run(programs: &Programs, plan: &Plan) -> Result<()> {
-    for part in &plan.parts {
+pub fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {
+    for part in &options.parts {
         match part {
-            Part::Hot => hot::run(programs, plan)?,
-            Part::Greedy => greedy::run(&mut programs.start(System::Kvfleet, 3)?, plan)?,
-            Part::Expiry => expiry::run(&mut programs.start(System::Kvfleet, 3)?, plan)?,
-            Part::Transfer => transfer::run(&mut programs.start(System::Kvfleet, 3)?, plan)?,
+            Part::Hot => hot::run(launcher, options)?,
+            Part::Greedy => greedy::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
+            Part::Expiry => expiry::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
+            Part::Transfer => transfer::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
         }
     }
     Ok(())
 }
 
 /// What `acme` meets with so few connections for a while.
-fn acme(cluster: &Cluster, operation: Operation, plan: &Plan, counted: Duration) -> Result<Tally> {
+fn light_load(cluster: &Cluster, operation: Operation, options: &NeighbourOptions, duration: Duration) -> Result<LoadStats> {
     let load = Load {
         address: cluster.address,
         template: cluster.template(operation, 10_000),
-        connections: plan.connections,
+        connections: options.connections,
         threads: 1,
-        until: Until::Time {
+        mode: LoadMode::Timed {
             warm_up: Duration::ZERO,
-            counted,
+            duration,
         },
     };
     Ok(load::run(&load, || Ok(()))?.0)
 }
 
 /// The load of another tenant.
-fn of_tenant(cluster: &Cluster, name: &str, until: Until, template: impl FnOnce(&Tenant<'_>) -> Template) -> Result<Load> {
+fn tenant_load(cluster: &Cluster, name: &str, mode: LoadMode, template: impl FnOnce(&TenantAuth<'_>) -> Template) -> Result<Load> {
     let token = kvfleet::token(cluster, name)?;
     Ok(Load {
         address: cluster.address,
-        template: template(&Tenant { name, token: &token }),
+        template: template(&TenantAuth { name, token: &token }),
         connections: 64,
         threads: 1,
-        until,
+        mode,
     })
 }
 
-fn told(what: &str, tally: &Tally, span: Duration) {
+fn print_stats(label: &str, stats: &LoadStats, duration: Duration) {
     println!(
-        "{what}: {:.0}/s, p50 {:.2} ms, p99 {:.2} ms; errors {:?}",
-        tally.answered as f64 / span.as_secs_f64(),
-        tally.latencies.quantile_ms(0.5),
-        tally.latencies.quantile_ms(0.99),
-        tally.errors
+        "{label}: {:.0}/s, p50 {:.2} ms, p99 {:.2} ms; errors {:?}",
+        stats.measured as f64 / duration.as_secs_f64(),
+        stats.latencies.quantile_ms(0.5),
+        stats.latencies.quantile_ms(0.99),
+        stats.errors
     );
 }

@@ -11,11 +11,11 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{cluster::System, point::Figures};
+use super::{cluster::System, workload::RunStats};
 
 /// Everything.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report {
+pub struct SuiteReport {
     /// Where.
     pub machine: Machine,
     /// How often each point was measured; figures are medians.
@@ -31,7 +31,7 @@ pub struct Report {
     /// Writes of new keys per second, 64 connections, one run.
     pub creates: BTreeMap<String, f64>,
     /// kvfleet alone, in several ways.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ReportRow>,
     /// What `cargo bench --bench log` found.
     pub log: Option<Value>,
     /// What `cargo bench --bench reads` found.
@@ -53,22 +53,22 @@ pub struct Comparison {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub of_bare: Option<f64>,
     /// The medians, by system.
-    pub figures: BTreeMap<String, Figures>,
+    pub figures: BTreeMap<String, RunStats>,
     /// The rate of each round, by system.
     pub rounds: BTreeMap<String, Vec<f64>>,
 }
 
 impl Comparison {
     /// From the runs of each system.
-    pub fn of<'a>(runs: impl Iterator<Item = (System, &'a [Figures])>) -> Comparison {
+    pub fn from_runs<'a>(runs: impl Iterator<Item = (System, &'a [RunStats])>) -> Comparison {
         let mut comparison = Comparison::default();
         for (system, runs) in runs {
             let name = system.name().to_owned();
-            comparison.figures.insert(name.clone(), Figures::median(runs));
+            comparison.figures.insert(name.clone(), RunStats::median(runs));
             comparison.rounds.insert(name, runs.iter().map(|run| run.rate).collect());
         }
-        let of = |system: System| comparison.figures.get(system.name()).cloned().unwrap_or_default();
-        let (kvfleet, etcd, bare) = (of(System::Kvfleet), of(System::Etcd), of(System::Bare));
+        let stats_of = |system: System| comparison.figures.get(system.name()).cloned().unwrap_or_default();
+        let (kvfleet, etcd, bare) = (stats_of(System::Kvfleet), stats_of(System::Etcd), stats_of(System::Bare));
         comparison.kvfleet = kvfleet.rate;
         comparison.etcd = etcd.rate;
         comparison.ratio = ratio(kvfleet.rate, etcd.rate);
@@ -78,13 +78,13 @@ impl Comparison {
     }
 }
 
-fn ratio(one: f64, other: f64) -> f64 {
-    if other > 0.0 { one / other } else { 0.0 }
+fn ratio(value: f64, baseline: f64) -> f64 {
+    if baseline > 0.0 { value / baseline } else { 0.0 }
 }
 
 /// kvfleet at one point, in one of several ways.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Row {
+pub struct ReportRow {
     /// What is compared.
     pub section: String,
     /// Which way.
@@ -92,17 +92,17 @@ pub struct Row {
     /// Connections.
     pub connections: usize,
     /// The median.
-    pub figures: Figures,
+    pub figures: RunStats,
 }
 
-impl Row {
+impl ReportRow {
     /// From several runs.
-    pub fn new(section: &str, name: &str, connections: usize, runs: &[Figures]) -> Row {
-        Row {
+    pub fn new(section: &str, name: &str, connections: usize, runs: &[RunStats]) -> ReportRow {
+        ReportRow {
             section: section.to_owned(),
             name: name.to_owned(),
             connections,
-            figures: Figures::median(runs),
+            figures: RunStats::median(runs),
         }
     }
 }
@@ -123,7 +123,7 @@ impl Machine {
     ///
     /// # Errors
     /// When the kernel does not tell.
-    pub fn here() -> Result<Machine> {
+    pub fn detect() -> Result<Machine> {
         let cpus = fs::read_to_string("/proc/cpuinfo")?;
         let model = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
         Ok(Machine {
@@ -134,7 +134,7 @@ impl Machine {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for SuiteReport {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             formatter,
@@ -149,7 +149,7 @@ impl fmt::Display for Report {
                 &self.any,
             ),
         ] {
-            compared(formatter, title, comparisons)?;
+            write_comparisons(formatter, title, comparisons)?;
         }
         for (system, rate) in &self.creates {
             writeln!(formatter, "{system}: {rate:.0} new keys a second through 64 connections.")?;
@@ -158,7 +158,7 @@ impl fmt::Display for Report {
         for row in &self.rows {
             if row.section != section {
                 section = &row.section;
-                writeln!(formatter, "\n### kvfleet: {section}\n\n| what | connections {HEAD}")?;
+                writeln!(formatter, "\n### kvfleet: {section}\n\n| what | connections {TABLE_HEADER}")?;
             }
             writeln!(formatter, "| {} | {} {}", row.name, row.connections, cells(&row.figures))?;
         }
@@ -172,14 +172,14 @@ impl fmt::Display for Report {
     }
 }
 
-const HEAD: &str = "| req/s | p50 ms | p99 ms | p99.9 ms | errors | members' CPU µs per request | load's | MiB per member | written per byte |\n\
+const TABLE_HEADER: &str = "| req/s | p50 ms | p99 ms | p99.9 ms | errors | members' CPU µs per request | load's | MiB per member | written per byte |\n\
                     |---|---|---|---|---|---|---|---|---|---|---|";
 
-fn compared(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTreeMap<usize, Comparison>) -> fmt::Result {
-    writeln!(formatter, "### {title}\n\n| system | connections {HEAD}")?;
+fn write_comparisons(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTreeMap<usize, Comparison>) -> fmt::Result {
+    writeln!(formatter, "### {title}\n\n| system | connections {TABLE_HEADER}")?;
     for (connections, comparison) in comparisons {
-        for (system, figures) in &comparison.figures {
-            writeln!(formatter, "| {system} | {connections} {}", cells(figures))?;
+        for (system, stats) in &comparison.figures {
+            writeln!(formatter, "| {system} | {connections} {}", cells(stats))?;
         }
     }
     writeln!(
@@ -199,20 +199,18 @@ fn compared(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTree
     writeln!(formatter)
 }
 
-fn cells(figures: &Figures) -> String {
-    let written = figures
-        .written_per_stored
-        .map_or_else(String::new, |written| format!("{written:.1}"));
+fn cells(stats: &RunStats) -> String {
+    let written = stats.written_per_stored.map_or_else(String::new, |written| format!("{written:.1}"));
     format!(
         "| {:.0} | {:.2} | {:.2} | {:.2} | {} | {:.0} | {:.0} | {} | {written} |",
-        figures.rate,
-        figures.p50_ms,
-        figures.p99_ms,
-        figures.p999_ms,
-        figures.failed(),
-        figures.members_cpu() * 1e3,
-        figures.load_cpu_per_1000 * 1e3,
-        figures.largest_resident() >> 20,
+        stats.rate,
+        stats.p50_ms,
+        stats.p99_ms,
+        stats.p999_ms,
+        stats.failed(),
+        stats.members_cpu() * 1e3,
+        stats.load_cpu_per_1000 * 1e3,
+        stats.largest_resident() >> 20,
     )
 }
 
@@ -242,30 +240,30 @@ fn table(json: &Value) -> String {
 mod tests {
     use super::*;
 
-    fn run(rate: f64, p99_ms: f64, errors: u64) -> Figures {
-        let mut figures = Figures {
+    fn run(rate: f64, p99_ms: f64, errors: u64) -> RunStats {
+        let mut stats = RunStats {
             rate,
             p99_ms,
-            ..Figures::default()
+            ..RunStats::default()
         };
         if errors > 0 {
-            figures.errors.insert("503".to_owned(), errors);
+            stats.errors.insert("503".to_owned(), errors);
         }
-        figures
+        stats
     }
 
     #[test]
-    fn a_comparison_is_of_medians_and_hides_no_error() {
+    fn comparison_uses_medians_and_sums_errors() {
         let kvfleet = [run(100.0, 4.0, 0), run(300.0, 2.0, 2), run(200.0, 3.0, 5)];
         let etcd = [run(50.0, 6.0, 0), run(60.0, 9.0, 0), run(40.0, 6.0, 0)];
-        let comparison = Comparison::of([(System::Kvfleet, &kvfleet[..]), (System::Etcd, &etcd[..])].into_iter());
+        let comparison = Comparison::from_runs([(System::Kvfleet, &kvfleet[..]), (System::Etcd, &etcd[..])].into_iter());
         assert_eq!(
             (comparison.kvfleet, comparison.etcd, comparison.ratio, comparison.p99_ratio),
             (200.0, 50.0, 4.0, 0.5)
         );
         assert_eq!(comparison.figures["kvfleet"].failed(), 7);
-        let report = Report {
-            machine: Machine::here().unwrap(),
+        let report = SuiteReport {
+            machine: Machine::detect().unwrap(),
             rounds: 3,
             seconds: 5,
             puts: BTreeMap::from([(64, comparison)]),
@@ -278,14 +276,14 @@ mod tests {
         };
         let json = serde_json::to_value(&report).unwrap();
         // The names that others read.
-        for (path, wanted) in [
+        for (path, expected) in [
             ("/puts/64/kvfleet", 200.0),
             ("/puts/64/etcd", 50.0),
             ("/puts/64/ratio", 4.0),
             ("/puts/64/p99_ratio", 0.5),
             ("/log/ratio", 0.9),
         ] {
-            assert_eq!(json.pointer(path).and_then(Value::as_f64), Some(wanted), "{path} in {json}");
+            assert_eq!(json.pointer(path).and_then(Value::as_f64), Some(expected), "{path} in {json}");
         }
         let text = report.to_string();
         for line in ["| 64 | **4.00** | 0.50 |  |", "| 0.91 | 64 |"] {

@@ -6,35 +6,35 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use fastrand::Rng;
 
 /// Bytes of every value.
-pub const VALUE: usize = 256;
+pub const VALUE_BYTES: usize = 256;
 /// Bytes of every key: `k` and seven digits.
-pub const KEY: usize = 8;
+pub const KEY_BYTES: usize = 8;
 /// Puts of one batch.
-pub const BATCH: usize = 100;
+pub const BATCH_SIZE: usize = 100;
 /// So many different values are written in turn: too many for a system to gain from equal ones, few enough to be there beforehand.
-const VALUES: usize = 512;
+const DISTINCT_VALUES: usize = 512;
 
 mod kvfleet;
 mod operation;
 
-pub use kvfleet::{PUSHED, Tenant};
+pub use kvfleet::{PUSH_BATCH, TenantAuth};
 pub use operation::Operation;
 
 /// Equally long strings, one after the other.
-struct Table {
+struct StringTable {
     bytes: Vec<u8>,
     width: usize,
 }
 
-impl Table {
-    fn of(strings: impl Iterator<Item = Vec<u8>>) -> Table {
+impl StringTable {
+    fn new(strings: impl Iterator<Item = Vec<u8>>) -> StringTable {
         let mut bytes = Vec::new();
         let mut width = 0;
         for string in strings {
             width = string.len();
             bytes.extend_from_slice(&string);
         }
-        Table { bytes, width }
+        StringTable { bytes, width }
     }
 
     fn len(&self) -> usize {
@@ -50,26 +50,26 @@ impl Table {
 
 /// Where a record stands in a request.
 #[derive(Clone)]
-struct Place {
+struct Slot {
     key: Range<usize>,
     value: Option<Range<usize>>,
 }
 
-impl Place {
-    fn after(self, head: usize) -> Place {
+impl Slot {
+    fn shifted(self, head: usize) -> Slot {
         let shift = |range: Range<usize>| head + range.start..head + range.end;
-        Place {
+        Slot {
             key: shift(self.key),
             value: self.value.map(shift),
         }
     }
 }
 
-/// JSON with a member for each of [`BATCH`] puts, whose base64 keys or plain ones and base64 values are `widths` long.
-fn puts_of(begin: &str, before_key: &str, before_value: &str, after: &str, end: &str, widths: (usize, usize)) -> (String, Vec<Place>) {
+/// JSON with a member for each of [`BATCH_SIZE`] puts, whose base64 keys or plain ones and base64 values are `widths` long.
+fn batch_body(begin: &str, before_key: &str, before_value: &str, after: &str, end: &str, widths: (usize, usize)) -> (String, Vec<Slot>) {
     let mut body = begin.to_owned();
-    let mut places = Vec::new();
-    for number in 0..BATCH {
+    let mut slots = Vec::new();
+    for number in 0..BATCH_SIZE {
         body.push_str(if number == 0 { "" } else { "," });
         body.push_str(before_key);
         let key = body.len()..body.len() + widths.0;
@@ -78,35 +78,35 @@ fn puts_of(begin: &str, before_key: &str, before_value: &str, after: &str, end: 
         let value = Some(body.len()..body.len() + widths.1);
         body.push_str(&"v".repeat(widths.1));
         body.push_str(after);
-        places.push(Place { key, value });
+        slots.push(Slot { key, value });
     }
     body.push_str(end);
-    (body, places)
+    (body, slots)
 }
 
 /// Requests to a system that are sent in turn, with places for keys and values.
 #[derive(Clone)]
 pub struct Template {
     requests: Vec<Request>,
-    turn: usize,
-    keys: Arc<Table>,
-    values: Arc<Table>,
+    next: usize,
+    keys: Arc<StringTable>,
+    values: Arc<StringTable>,
     /// The fewest bytes that the body of a good answer has.
-    pub least_body: usize,
+    pub min_body_len: usize,
 }
 
 /// One of them.
 #[derive(Clone)]
 struct Request {
     bytes: Vec<u8>,
-    places: Vec<Place>,
+    slots: Vec<Slot>,
 }
 
 impl Request {
     /// With the places of its body counted from there.
-    fn of(head: String, body: &str, places: Vec<Place>) -> Request {
+    fn new(head: String, body: &str, slots: Vec<Slot>) -> Request {
         Request {
-            places: places.into_iter().map(|place| place.after(head.len())).collect(),
+            slots: slots.into_iter().map(|slot| slot.shifted(head.len())).collect(),
             bytes: (head + body).into_bytes(),
         }
     }
@@ -115,11 +115,11 @@ impl Request {
 impl Template {
     /// A call of etcd's JSON gateway, where keys and values are base64.
     pub fn etcd(operation: Operation, keys: usize) -> Template {
-        let keys = Table::of(names('k', keys).map(|name| STANDARD.encode(name).into_bytes()));
-        let values = Table::of(noise().map(|value| STANDARD.encode(value).into_bytes()));
+        let keys = StringTable::new(key_names('k', keys).map(|name| STANDARD.encode(name).into_bytes()));
+        let values = StringTable::new(random_values().map(|value| STANDARD.encode(value).into_bytes()));
         let path = match operation {
             Operation::Batches => "txn",
-            _ if operation.writes() => "put",
+            _ if operation.is_write() => "put",
             _ => "range",
         };
         let mut body = String::from("{\"key\":\"");
@@ -128,7 +128,7 @@ impl Template {
         let mut value = None;
         match operation {
             Operation::Batches => {}
-            _ if operation.writes() => {
+            _ if operation.is_write() => {
                 body.push_str("\",\"value\":\"");
                 value = Some(body.len()..body.len() + values.width);
                 body.push_str(&"v".repeat(values.width));
@@ -137,19 +137,19 @@ impl Template {
             Operation::Any => body.push_str("\",\"serializable\":true}"),
             _ => body.push_str("\"}"),
         }
-        let mut places = vec![Place { key, value }];
+        let mut slots = vec![Slot { key, value }];
         if operation == Operation::Batches {
             let (before_key, widths) = (r#"{"requestPut":{"key":""#, (keys.width, values.width));
-            (body, places) = puts_of(r#"{"success":["#, before_key, r#"","value":""#, r#""}}"#, "]}", widths);
+            (body, slots) = batch_body(r#"{"success":["#, before_key, r#"","value":""#, r#""}}"#, "]}", widths);
         }
         let head = format!(
             "POST /v3/kv/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );
         Template {
-            requests: vec![Request::of(head, &body, places)],
-            turn: 0,
-            least_body: if operation.writes() { 0 } else { values.width },
+            requests: vec![Request::new(head, &body, slots)],
+            next: 0,
+            min_body_len: if operation.is_write() { 0 } else { values.width },
             keys: Arc::new(keys),
             values: Arc::new(values),
         }
@@ -162,17 +162,17 @@ impl Template {
 
     /// The next request for this key, and of a batch for those after it, with values taken at random.
     pub fn fill(&mut self, key: usize, rng: &mut Rng) -> &[u8] {
-        let turn = self.turn;
-        self.turn = (turn + 1) % self.requests.len().max(1);
-        let Some(Request { bytes, places }) = self.requests.get_mut(turn) else {
+        let next = self.next;
+        self.next = (next + 1) % self.requests.len().max(1);
+        let Some(Request { bytes, slots }) = self.requests.get_mut(next) else {
             return &[];
         };
-        for (number, place) in places.iter().enumerate() {
-            if let Some(place) = bytes.get_mut(place.key.clone()) {
-                self.keys.copy((key + number) % self.keys.len().max(1), place);
+        for (number, slot) in slots.iter().enumerate() {
+            if let Some(slot) = bytes.get_mut(slot.key.clone()) {
+                self.keys.copy((key + number) % self.keys.len().max(1), slot);
             }
-            if let Some(place) = place.value.clone().and_then(|range| bytes.get_mut(range)) {
-                self.values.copy(rng.usize(..self.values.len()), place);
+            if let Some(slot) = slot.value.clone().and_then(|range| bytes.get_mut(range)) {
+                self.values.copy(rng.usize(..self.values.len()), slot);
             }
         }
         bytes
@@ -180,24 +180,24 @@ impl Template {
 }
 
 /// `k0000000` and those after it; records of another kind have another letter.
-fn names(letter: char, count: usize) -> impl Iterator<Item = Vec<u8>> {
+fn key_names(letter: char, count: usize) -> impl Iterator<Item = Vec<u8>> {
     (0..count).map(move |number| format!("{letter}{number:07}").into_bytes())
 }
 
 /// Values that nothing can compress.
-fn noise() -> impl Iterator<Item = Vec<u8>> {
+fn random_values() -> impl Iterator<Item = Vec<u8>> {
     let mut rng = Rng::new();
-    (0..VALUES).map(move |_| std::iter::repeat_with(|| rng.u8(..)).take(VALUE).collect())
+    (0..DISTINCT_VALUES).map(move |_| std::iter::repeat_with(|| rng.u8(..)).take(VALUE_BYTES).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ACME: Tenant<'_> = Tenant { name: "acme", token: "T" };
+    const ACME: TenantAuth<'_> = TenantAuth { name: "acme", token: "T" };
 
     #[test]
-    fn a_put_to_kvfleet_is_a_whole_request_with_the_key_and_a_fresh_value() {
+    fn kvfleet_put_has_the_key_and_a_random_value() {
         let mut template = Template::kvfleet(Operation::Puts, &ACME, 100);
         let mut rng = Rng::new();
         let first = template.fill(7, &mut rng).to_vec();
@@ -210,13 +210,13 @@ mod tests {
             "{text}"
         );
         let values: std::collections::BTreeSet<Vec<u8>> = (0..20)
-            .map(|_| template.fill(7, &mut rng)[first.len() - VALUE..].to_vec())
+            .map(|_| template.fill(7, &mut rng)[first.len() - VALUE_BYTES..].to_vec())
             .collect();
         assert!(values.len() > 5, "values differ");
     }
 
     #[test]
-    fn a_batch_has_a_hundred_keys_and_is_json() {
+    fn batch_is_json_with_100_distinct_keys() {
         for (mut template, list) in [
             (Template::kvfleet(Operation::Batches, &ACME, 1_000), "/ops"),
             (Template::etcd(Operation::Batches, 1_000), "/success"),
@@ -230,12 +230,12 @@ mod tests {
                 .iter()
                 .map(|put| put.pointer("/key").or(put.pointer("/requestPut/key")).unwrap().to_string())
                 .collect();
-            assert_eq!(keys.len(), BATCH);
+            assert_eq!(keys.len(), BATCH_SIZE);
         }
     }
 
     #[test]
-    fn a_call_of_etcd_is_json_with_base64() {
+    fn etcd_request_is_json_with_base64() {
         for (operation, path, fields) in [
             (Operation::Puts, "put", 2),
             (Operation::Gets, "range", 1),
@@ -249,14 +249,14 @@ mod tests {
             let body: serde_json::Map<String, serde_json::Value> = serde_json::from_str(body).unwrap();
             assert_eq!(body.len(), fields);
             assert_eq!(STANDARD.decode(body["key"].as_str().unwrap()).unwrap(), b"k0000042");
-            if operation.writes() {
-                assert_eq!(STANDARD.decode(body["value"].as_str().unwrap()).unwrap().len(), VALUE);
+            if operation.is_write() {
+                assert_eq!(STANDARD.decode(body["value"].as_str().unwrap()).unwrap().len(), VALUE_BYTES);
             }
         }
     }
     /// What a list gains it loses, so that it stays as long as it is said to be.
     #[test]
-    fn a_list_is_pushed_to_and_popped_from_in_turn() {
+    fn list_requests_alternate_push_and_pop() {
         let mut template = Template::kvfleet(Operation::ListsOf1000, &ACME, 100);
         let mut body = || {
             let text = String::from_utf8(template.fill(3, &mut Rng::new()).to_vec()).unwrap();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn each_operation_is_a_call_of_its_own() {
+    fn each_operation_uses_its_method_and_path() {
         for (operation, line, ends) in [
             (Operation::Updates, "PATCH /api/v1/tenants/acme/keys/k0000007 ", None),
             (

@@ -2,7 +2,7 @@
 
 /// An answer whose bytes are all there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct ParsedResponse {
     /// The status code.
     pub status: u16,
     /// Bytes of the body.
@@ -14,14 +14,14 @@ pub struct Answer {
 /// Bytes that are no answer with a length.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("the answer has no status line, or no length that can be read")]
-pub struct Unreadable;
+pub struct MalformedResponse;
 
 /// The answer at the beginning of `bytes`; `None` while some of it is missing.
 ///
 /// # Errors
 /// When this cannot become an answer whose end is known.
-pub fn parse(bytes: &[u8]) -> Result<Option<Answer>, Unreadable> {
-    let Some(head) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else {
+pub fn parse(bytes: &[u8]) -> Result<Option<ParsedResponse>, MalformedResponse> {
+    let Some(head) = bytes.windows(4).position(|window| window == b"\r\n\r\n") else {
         return Ok(None);
     };
     let head_length = head + 4;
@@ -32,34 +32,34 @@ pub fn parse(bytes: &[u8]) -> Result<Option<Answer>, Unreadable> {
         .and_then(|line| line.get(9..12))
         .and_then(|digits| std::str::from_utf8(digits).ok())
         .and_then(|digits| digits.parse().ok())
-        .ok_or(Unreadable)?;
-    let body = match lines.find_map(length_of) {
+        .ok_or(MalformedResponse)?;
+    let body = match lines.find_map(content_length) {
         Some(length) => length?,
-        None if is_chunked(text) => match chunks(bytes.get(head_length..).unwrap_or_default())? {
+        None if is_chunked(text) => match chunked_length(bytes.get(head_length..).unwrap_or_default())? {
             Some(length) => length,
             None => return Ok(None),
         },
         None if matches!(status, 204 | 304) => 0,
-        None => return Err(Unreadable),
+        None => return Err(MalformedResponse),
     };
     let length = head_length + body;
-    Ok((bytes.len() >= length).then_some(Answer { status, body, length }))
+    Ok((bytes.len() >= length).then_some(ParsedResponse { status, body, length }))
 }
 
 fn is_chunked(head: &[u8]) -> bool {
-    let is_it = |line: &[u8]| line.trim_ascii().eq_ignore_ascii_case(b"transfer-encoding: chunked");
-    head.split(|byte| *byte == b'\n').any(is_it)
+    let is_header = |line: &[u8]| line.trim_ascii().eq_ignore_ascii_case(b"transfer-encoding: chunked");
+    head.split(|byte| *byte == b'\n').any(is_header)
 }
 
 /// The length of a body in chunks (etcd sends long answers so), with what stands between them; none while some of it is missing.
-fn chunks(body: &[u8]) -> Result<Option<usize>, Unreadable> {
+fn chunked_length(body: &[u8]) -> Result<Option<usize>, MalformedResponse> {
     let mut length = 0;
     loop {
         let rest = body.get(length..).unwrap_or_default();
-        let httparse::Status::Complete((head, size)) = httparse::parse_chunk_size(rest).map_err(|_| Unreadable)? else {
+        let httparse::Status::Complete((head, size)) = httparse::parse_chunk_size(rest).map_err(|_| MalformedResponse)? else {
             return Ok(None);
         };
-        length += head + usize::try_from(size).map_err(|_| Unreadable)? + b"\r\n".len();
+        length += head + usize::try_from(size).map_err(|_| MalformedResponse)? + b"\r\n".len();
         if length > body.len() {
             return Ok(None);
         }
@@ -69,14 +69,14 @@ fn chunks(body: &[u8]) -> Result<Option<usize>, Unreadable> {
     }
 }
 
-fn length_of(line: &[u8]) -> Option<Result<usize, Unreadable>> {
+fn content_length(line: &[u8]) -> Option<Result<usize, MalformedResponse>> {
     const NAME: &[u8] = b"content-length:";
     let (name, value) = line.split_at_checked(NAME.len())?;
     if !name.eq_ignore_ascii_case(NAME) {
         return None;
     }
     let value = std::str::from_utf8(value).ok().and_then(|value| value.trim().parse().ok());
-    Some(value.ok_or(Unreadable))
+    Some(value.ok_or(MalformedResponse))
 }
 
 #[cfg(test)]
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_ends_where_its_length_says() {
+    fn response_ends_at_content_length() {
         let bytes = b"HTTP/1.1 200 OK\r\nServer: x\r\ncontent-Length: 5\r\n\r\nhelloHTTP/1.1 204 No Content\r\n\r\n";
         let first = parse(bytes).unwrap().unwrap();
         assert_eq!(
@@ -93,28 +93,28 @@ mod tests {
         );
         let second = parse(&bytes[first.length..]).unwrap().unwrap();
         assert_eq!((second.status, second.body, first.length + second.length), (204, 0, bytes.len()));
-        for missing in 0..first.length {
-            assert_eq!(parse(&bytes[..missing]), Ok(None), "{missing} bytes");
+        for len in 0..first.length {
+            assert_eq!(parse(&bytes[..len]), Ok(None), "{len} bytes");
         }
     }
 
     #[test]
-    fn an_answer_in_chunks_ends_with_the_empty_one() {
+    fn chunked_response_ends_with_the_empty_chunk() {
         let bytes = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\na\r\n, everyone\r\n0\r\n\r\n";
         assert_eq!(parse(bytes).unwrap().unwrap().length, bytes.len());
-        for missing in 0..bytes.len() {
-            assert_eq!(parse(&bytes[..missing]), Ok(None), "{missing} bytes");
+        for len in 0..bytes.len() {
+            assert_eq!(parse(&bytes[..len]), Ok(None), "{len} bytes");
         }
     }
 
     #[test]
-    fn an_answer_without_a_length_is_refused() {
+    fn response_without_a_valid_length_is_rejected() {
         for bytes in [
             &b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nmany\r\n"[..],
             b"HTTP/1.1 200 OK\r\ncontent-length: many\r\n\r\n",
             b"nonsense\r\n\r\n",
         ] {
-            assert_eq!(parse(bytes), Err(Unreadable), "{}", String::from_utf8_lossy(bytes));
+            assert_eq!(parse(bytes), Err(MalformedResponse), "{}", String::from_utf8_lossy(bytes));
         }
     }
 }

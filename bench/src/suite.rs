@@ -10,16 +10,16 @@ use anyhow::Result;
 
 use super::{
     cluster::{Cluster, System},
-    kvfleet::Tenant,
-    point::{self, Figures, Shape},
-    programs::Programs,
-    report::{Comparison, Machine, Report, Row},
+    kvfleet::TenantKind,
+    launcher::Launcher,
+    report::{Comparison, Machine, ReportRow, SuiteReport},
     request::Operation,
+    workload::{self, RunStats, Workload},
 };
 
 /// How much to measure.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Plan {
+pub struct SuiteOptions {
     /// Connections of the points.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
     pub connections: Vec<usize>,
@@ -38,14 +38,14 @@ pub struct Plan {
 }
 
 /// A directory in memory, where Linux has one.
-const MEMORY: &str = "/dev/shm";
+const TMPFS_DIR: &str = "/dev/shm";
 /// The table of what data can be kept in.
 const ENGINES: &str = "storage engines";
 /// Where several ways are compared at one load, it is this one.
 const CONNECTIONS: usize = 64;
 
 /// How fresh a read is, and how many members hold a write before it is acknowledged.
-const WAYS: [Operation; 5] = [
+const CONSISTENCY_MODES: [Operation; 5] = [
     Operation::Gets,
     Operation::Leader,
     Operation::Any,
@@ -54,41 +54,44 @@ const WAYS: [Operation; 5] = [
 ];
 
 struct Series<'a> {
-    plan: &'a Plan,
-    runs: BTreeMap<(Operation, usize, System), Vec<Figures>>,
+    options: &'a SuiteOptions,
+    runs: BTreeMap<(Operation, usize, System), Vec<RunStats>>,
 }
 
 impl Series<'_> {
-    fn shape(&self, operation: Operation, connections: usize) -> Shape {
-        Shape {
+    fn workload(&self, operation: Operation, connections: usize) -> Workload {
+        Workload {
             operation,
             connections,
-            threads: self.plan.threads,
-            keys: self.plan.keys,
+            threads: self.options.threads,
+            keys: self.options.keys,
             warm_up: Duration::from_secs(1),
-            counted: Duration::from_secs(self.plan.seconds),
+            duration: Duration::from_secs(self.options.seconds),
         }
     }
 
     fn measure(&mut self, cluster: &mut Cluster, operation: Operation, connections: usize) -> Result<()> {
-        let figures = point::measure(cluster, &self.shape(operation, connections))?;
-        eprintln!("{operation:?} at {connections}: {} {figures}", cluster.system.name());
-        self.runs.entry((operation, connections, cluster.system)).or_default().push(figures);
+        let stats = workload::measure(cluster, &self.workload(operation, connections))?;
+        eprintln!("{operation:?} at {connections}: {} {stats}", cluster.system.name());
+        self.runs.entry((operation, connections, cluster.system)).or_default().push(stats);
         Ok(())
     }
 
-    fn of(&self, operation: Operation, connections: usize, system: System) -> &[Figures] {
+    fn runs_for(&self, operation: Operation, connections: usize, system: System) -> &[RunStats] {
         self.runs.get(&(operation, connections, system)).map_or(&[], Vec::as_slice)
     }
 
     fn comparisons(&self, operation: Operation) -> BTreeMap<usize, Comparison> {
         let systems = [System::Kvfleet, System::Etcd, System::Bare];
-        self.plan
+        self.options
             .connections
             .iter()
             .map(|&connections| {
-                let runs = systems.map(|system| (system, self.of(operation, connections, system)));
-                (connections, Comparison::of(runs.into_iter().filter(|(_, runs)| !runs.is_empty())))
+                let runs = systems.map(|system| (system, self.runs_for(operation, connections, system)));
+                (
+                    connections,
+                    Comparison::from_runs(runs.into_iter().filter(|(_, runs)| !runs.is_empty())),
+                )
             })
             .collect()
     }
@@ -98,25 +101,25 @@ impl Series<'_> {
 ///
 /// # Errors
 /// When a system cannot be started or measured.
-pub fn run(programs: &Programs, plan: &Plan) -> Result<Report> {
+pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
     let mut series = Series {
-        plan,
+        options,
         runs: BTreeMap::new(),
     };
     let mut rows = Vec::new();
     let mut systems = [
-        programs.start(System::Kvfleet, 3)?,
-        programs.start(System::Etcd, 3)?,
-        programs.start(System::Bare, 1)?,
+        launcher.start(System::Kvfleet, 3)?,
+        launcher.start(System::Etcd, 3)?,
+        launcher.start(System::Bare, 1)?,
     ];
     let mut creates = BTreeMap::new();
     for cluster in systems.iter_mut().filter(|cluster| cluster.system != System::Bare) {
-        creates.insert(cluster.system.name().to_owned(), point::fill(cluster, plan.keys)?);
-        cluster.rest()?;
+        creates.insert(cluster.system.name().to_owned(), workload::fill(cluster, options.keys)?);
+        cluster.wait_idle()?;
     }
-    for round in 0..plan.rounds {
-        eprintln!("round {} of {}", round + 1, plan.rounds);
-        for &connections in &plan.connections {
+    for round in 0..options.rounds {
+        eprintln!("round {} of {}", round + 1, options.rounds);
+        for &connections in &options.connections {
             for operation in [Operation::Puts, Operation::Gets, Operation::Any] {
                 for cluster in &mut systems {
                     // The bare handler knows only reads, and no difference between them.
@@ -127,61 +130,61 @@ pub fn run(programs: &Programs, plan: &Plan) -> Result<Report> {
             }
         }
     }
-    for _ in 0..plan.rounds {
+    for _ in 0..options.rounds {
         for cluster in systems.iter_mut().filter(|cluster| cluster.system != System::Bare) {
             series.measure(cluster, Operation::Batches, CONNECTIONS)?;
         }
     }
     for system in [System::Kvfleet, System::Etcd] {
-        let runs = series.of(Operation::Batches, CONNECTIONS, system);
-        rows.push(Row::new("batches of 100 puts", system.name(), CONNECTIONS, runs));
+        let runs = series.runs_for(Operation::Batches, CONNECTIONS, system);
+        rows.push(ReportRow::new("batches of 100 puts", system.name(), CONNECTIONS, runs));
     }
     let [mut kvfleet, etcd, bare] = systems;
     drop((etcd, bare));
-    let mut ways: BTreeMap<Operation, Vec<Figures>> = BTreeMap::new();
-    for _ in 0..plan.rounds {
-        for operation in WAYS {
-            let figures = point::measure(&mut kvfleet, &series.shape(operation, CONNECTIONS))?;
-            eprintln!("{operation:?} at {CONNECTIONS}: {figures}");
-            ways.entry(operation).or_default().push(figures);
+    let mut modes: BTreeMap<Operation, Vec<RunStats>> = BTreeMap::new();
+    for _ in 0..options.rounds {
+        for operation in CONSISTENCY_MODES {
+            let stats = workload::measure(&mut kvfleet, &series.workload(operation, CONNECTIONS))?;
+            eprintln!("{operation:?} at {CONNECTIONS}: {stats}");
+            modes.entry(operation).or_default().push(stats);
         }
     }
-    for (operation, runs) in ways {
-        rows.push(Row::new("freshness and durability", operation.title(), CONNECTIONS, &runs));
+    for (operation, runs) in modes {
+        rows.push(ReportRow::new("freshness and durability", operation.title(), CONNECTIONS, &runs));
     }
-    for operation in Operation::PRICED {
-        point::prepare(&mut kvfleet, operation, plan.keys)?;
+    for operation in Operation::COST_TABLE {
+        workload::prepare(&mut kvfleet, operation, options.keys)?;
         let mut runs = Vec::new();
-        for _ in 0..plan.rounds {
-            let figures = point::measure(&mut kvfleet, &series.shape(operation, CONNECTIONS))?;
-            eprintln!("{operation:?} at {CONNECTIONS}: {figures}");
-            runs.push(figures);
+        for _ in 0..options.rounds {
+            let stats = workload::measure(&mut kvfleet, &series.workload(operation, CONNECTIONS))?;
+            eprintln!("{operation:?} at {CONNECTIONS}: {stats}");
+            runs.push(stats);
         }
-        rows.push(Row::new("the price of each operation", operation.title(), CONNECTIONS, &runs));
+        rows.push(ReportRow::new("the price of each operation", operation.title(), CONNECTIONS, &runs));
     }
 
     // One member against three, and the storage engines: three members on the disk are still there.
-    let mut alone = programs.start(System::Kvfleet, 1)?;
-    let memory = Some(Path::new(MEMORY)).filter(|memory| memory.is_dir());
+    let mut single = launcher.start(System::Kvfleet, 1)?;
+    let memory = Some(Path::new(TMPFS_DIR)).filter(|memory| memory.is_dir());
     let mut in_memory = memory
-        .map(|memory| programs.start_on(Some(memory), System::Kvfleet, 3))
+        .map(|memory| launcher.start_on(Some(memory), System::Kvfleet, 3))
         .transpose()?;
-    let mut cache = programs.start_kvfleet(programs.directory.as_deref(), 3, Tenant::FullCache)?;
-    point::fill(&mut cache, plan.keys)?;
-    cache.rest()?;
-    let mut both: BTreeMap<(&str, &str, usize), Vec<Figures>> = BTreeMap::new();
-    for _ in 0..plan.rounds {
+    let mut cache = launcher.start_kvfleet(launcher.directory.as_deref(), 3, TenantKind::FullCache)?;
+    workload::fill(&mut cache, options.keys)?;
+    cache.wait_idle()?;
+    let mut variants: BTreeMap<(&str, &str, usize), Vec<RunStats>> = BTreeMap::new();
+    for _ in 0..options.rounds {
         for connections in [1, CONNECTIONS] {
-            let shape = series.shape(Operation::Puts, connections);
+            let workload = series.workload(Operation::Puts, connections);
             let mut measure = |cluster: &mut Cluster, rows: &[(&'static str, &'static str)]| -> Result<()> {
-                let figures = point::measure(cluster, &shape)?;
+                let stats = workload::measure(cluster, &workload)?;
                 for (section, name) in rows {
-                    eprintln!("{name} at {connections}: {figures}");
-                    both.entry((*section, *name, connections)).or_default().push(figures.clone());
+                    eprintln!("{name} at {connections}: {stats}");
+                    variants.entry((*section, *name, connections)).or_default().push(stats.clone());
                 }
                 Ok(())
             };
-            measure(&mut alone, &[("one member and three", "1 member")])?;
+            measure(&mut single, &[("one member and three", "1 member")])?;
             measure(&mut kvfleet, &[("one member and three", "3 members"), (ENGINES, "file")])?;
             if let Some(cluster) = &mut in_memory {
                 measure(cluster, &[(ENGINES, "memory")])?;
@@ -189,13 +192,13 @@ pub fn run(programs: &Programs, plan: &Plan) -> Result<Report> {
             measure(&mut cache, &[(ENGINES, "file, and a full cache: each put evicts")])?;
         }
     }
-    for ((section, name, connections), runs) in both {
-        rows.push(Row::new(section, name, connections, &runs));
+    for ((section, name, connections), runs) in variants {
+        rows.push(ReportRow::new(section, name, connections, &runs));
     }
-    Ok(Report {
-        machine: Machine::here()?,
-        rounds: plan.rounds,
-        seconds: plan.seconds,
+    Ok(SuiteReport {
+        machine: Machine::detect()?,
+        rounds: options.rounds,
+        seconds: options.seconds,
         puts: series.comparisons(Operation::Puts),
         gets: series.comparisons(Operation::Gets),
         any: series.comparisons(Operation::Any),

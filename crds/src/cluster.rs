@@ -37,7 +37,7 @@ pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
 pub use pods::{MAX_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
-pub use rollout::{KnownImage, Restarting, Rollout, Stuck, Template, Window, WindowStatus};
+pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
@@ -131,7 +131,7 @@ pub struct KvClusterSpec {
     ///
     /// Each shard is a StatefulSet and a Raft group. A tenant lives on one shard and stays there; every pod answers
     /// for every tenant.
-    #[serde(default = "one_shard")]
+    #[serde(default = "default_shards")]
     #[schemars(extend("x-kubernetes-validations" = shards_rules()))]
     pub shards: i32,
 
@@ -139,7 +139,7 @@ pub struct KvClusterSpec {
     ///
     /// Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are
     /// added and removed one at a time. The volumes of removed members stay, unless `storage.retention.whenScaled` is Delete.
-    #[serde(default = "three_replicas")]
+    #[serde(default = "default_replicas")]
     #[schemars(extend("x-kubernetes-validations" = replicas_rules()))]
     pub replicas: i32,
 
@@ -217,7 +217,7 @@ pub struct KvClusterSpec {
     /// When it is set, a pod has only the ids that it names: `{}` leaves them to the platform, as OpenShift demands.
     /// `runAsNonRoot` stays true, and the seccomp profile is RuntimeDefault unless another is named.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "PodSecurityContext", extend("x-kubernetes-validations" = pods::non_root("podSecurityContext")))]
+    #[schemars(with = "PodSecurityContext", extend("x-kubernetes-validations" = pods::non_root_rules("podSecurityContext")))]
     pub pod_security_context: Option<PodSecurityContext>,
 
     /// The security context of the members' container, as in a Pod. Default, also for fields that it leaves out: a
@@ -227,7 +227,7 @@ pub struct KvClusterSpec {
     pub container_security_context: Option<SecurityContext>,
 
     /// How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 45.
-    #[serde(default = "pods::grace_seconds")]
+    #[serde(default = "pods::default_grace_seconds")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: i64,
 
@@ -319,11 +319,11 @@ fn replicas_rules() -> Rules {
     .concat()
 }
 
-fn one_shard() -> i32 {
+fn default_shards() -> i32 {
     1
 }
 
-fn three_replicas() -> i32 {
+fn default_replicas() -> i32 {
     3
 }
 
@@ -343,7 +343,7 @@ fn memory_rule(part: &str) -> Rules {
         "resources.{part}.memory must be at least storage.size and {PROCESS_MEMORY_MIB}Mi with storage.engine memory, because the data counts to \
          the pod's memory: raise it, or leave it out"
     );
-    rules::at("spec.resources", rules::rule(&rule, &message))
+    rules::at_field("spec.resources", rules::rule(&rule, &message))
 }
 
 /// The rules on the object as a whole, which see its name.
@@ -351,28 +351,28 @@ pub(crate) fn object_rules() -> Rules {
     [
         memory_rule("requests"),
         memory_rule("limits"),
-        rules::at(
+        rules::at_field(
             "spec.maintenance.fencedMembers",
             rules::rule(
                 "!has(self.spec.maintenance.fencedMembers) || size(self.spec.maintenance.fencedMembers) * 2 < self.spec.replicas",
                 "maintenance.fencedMembers must name fewer than half of replicas, so that a majority serves: name fewer pods",
             ),
         ),
-        rules::at(
+        rules::at_field(
             "spec.maintenance.hibernated",
             rules::rule(
                 "self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated",
                 "maintenance.hibernated cannot be true with storage.engine memory, because the data would go with the pods: leave it out",
             ),
         ),
-        rules::at(
+        rules::at_field(
             "spec.rebuild.shard",
             rules::rule(
                 "!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards",
                 "rebuild.shard must be below shards: name the index of the shard that has lost its quorum",
             ),
         ),
-        storage::no_shrinking(),
+        storage::no_shrink_rule(),
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",
             "metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending \

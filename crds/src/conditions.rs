@@ -196,7 +196,7 @@ const SUSPENDED: &[Reason] = &[
     Reason::CLUSTER_PAUSED,
 ];
 /// The reasons of Ready that time may take away: an autoscaler, a registry, a node that returns. They stall after the progress deadline.
-const MAY_PASS: &[Reason] = &[
+const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::CLOCK_SKEW,
     Reason::POD_BLOCKED,
     Reason::QUARANTINED,
@@ -229,8 +229,8 @@ impl ConditionStatus {
 }
 
 impl From<bool> for ConditionStatus {
-    fn from(holds: bool) -> Self {
-        if holds { Self::True } else { Self::False }
+    fn from(value: bool) -> Self {
+        if value { Self::True } else { Self::False }
     }
 }
 
@@ -295,10 +295,11 @@ fn kstatus(previous: &[Condition], observations: &[Observation], generation: Opt
         return None;
     }
     // An edit may be the remedy, so it gets a deadline of its own.
-    let before = |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
+    let previous_of =
+        |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
     let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
-    let has_lasted = before(ConditionType::STALLED).is_some() || before(ConditionType::RECONCILING).is_some_and(is_overdue);
-    let type_ = match STALLING.contains(&ready.reason) || (MAY_PASS.contains(&ready.reason) && has_lasted) {
+    let is_past_deadline = previous_of(ConditionType::STALLED).is_some() || previous_of(ConditionType::RECONCILING).is_some_and(is_overdue);
+    let type_ = match STALLING.contains(&ready.reason) || (STALLING_AFTER_DEADLINE.contains(&ready.reason) && is_past_deadline) {
         true => ConditionType::STALLED,
         false => ConditionType::RECONCILING,
     };
@@ -311,7 +312,7 @@ pub fn find(conditions: &[Condition], type_: ConditionType) -> Option<&Condition
 }
 
 /// Whether a condition holds for exactly this generation of the spec.
-pub fn holds(conditions: &[Condition], type_: ConditionType, generation: Option<i64>) -> bool {
+pub fn is_true(conditions: &[Condition], type_: ConditionType, generation: Option<i64>) -> bool {
     find(conditions, type_)
         .is_some_and(|condition| condition.status == ConditionStatus::True.as_str() && condition.observed_generation == generation)
 }
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_moves_only_with_the_status() {
+    fn transition_time_changes_only_with_status() {
         let (first, second) = (at("2026-01-01T00:00:00Z"), at("2026-01-02T00:00:00Z"));
         let waiting = transition(&[], observe(ConditionStatus::False, Reason::FORMING, "a"), Some(1), &first);
         assert_eq!(waiting[0].last_transition_time, first);
@@ -361,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn kstatus_is_told_whether_to_wait() {
+    fn kstatus_reports_reconciling_or_stalled() {
         let mut conditions = Vec::new();
         for (minute, generation, reason, expected) in [
             (0, 1, Reason::FORMING, Some("Reconciling")),
@@ -388,12 +389,12 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_of_another_generation_does_not_hold() {
+    fn condition_of_another_generation_is_not_true() {
         let now = at("2026-01-01T00:00:00Z");
         let conditions = transition(&[], observe(ConditionStatus::True, Reason::READY, ""), Some(1), &now);
-        assert!(holds(&conditions, ConditionType::READY, Some(1)));
-        assert!(!holds(&conditions, ConditionType::READY, Some(2)));
-        assert!(!holds(&conditions, ConditionType::AVAILABLE, Some(1)));
-        assert!(!holds(&[], ConditionType::READY, None));
+        assert!(is_true(&conditions, ConditionType::READY, Some(1)));
+        assert!(!is_true(&conditions, ConditionType::READY, Some(2)));
+        assert!(!is_true(&conditions, ConditionType::AVAILABLE, Some(1)));
+        assert!(!is_true(&[], ConditionType::READY, None));
     }
 }

@@ -27,7 +27,7 @@ pub fn plural(definition: &Value) -> &str {
 /// The schema of a definition's only version.
 pub fn schema(definition: &Value) -> &Value {
     definition
-        .pointer(SCHEMA)
+        .pointer(SCHEMA_POINTER)
         .expect("every definition made here has one version with a schema")
 }
 
@@ -40,14 +40,14 @@ pub fn files(page: fn(&[Value]) -> String) -> Result<Vec<(String, String)>, serd
     let mut files = vec![("docs/crds.md".to_owned(), page(&definitions))];
     for definition in definitions {
         let name = plural(&definition);
-        let note = "# Made by crdgen from the types in crds/: `make fix` writes it, `make verify` compares it.\n";
+        let header = "# Made by crdgen from the types in crds/: `make fix` writes it, `make verify` compares it.\n";
         let plain = serde_yaml::to_string(&definition)?;
-        files.push((format!("crds/generated/{name}.yaml"), format!("{note}{plain}")));
+        files.push((format!("crds/generated/{name}.yaml"), format!("{header}{plain}")));
         files.push((
             format!("charts/kvfleet/templates/crds/{name}.yaml"),
             format!(
-                "{{{{- if and .Values.crds.install .Values.createGlobalResources }}}}\n{note}{}{{{{- end }}}}\n",
-                for_the_chart(&definition)?
+                "{{{{- if and .Values.crds.install .Values.createGlobalResources }}}}\n{header}{}{{{{- end }}}}\n",
+                chart_template(&definition)?
             ),
         ));
     }
@@ -56,20 +56,20 @@ pub fn files(page: fn(&[Value]) -> String) -> Result<Vec<(String, String)>, serd
 
 /// The definition as a template of the chart: upgraded with it, and by default kept when it is uninstalled, because the deletion of a
 /// definition deletes every object of its kind.
-fn for_the_chart(definition: &Value) -> Result<String, serde_yaml::Error> {
+fn chart_template(definition: &Value) -> Result<String, serde_yaml::Error> {
     let metadata = "\nmetadata:\n  {{- include \"kvfleet.definitionMetadata\" . | nindent 2 }}\n";
     Ok(serde_yaml::to_string(definition)?.replacen("\nmetadata:\n", metadata, 1))
 }
 
-const SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema";
+const SCHEMA_POINTER: &str = "/spec/versions/0/schema/openAPIV3Schema";
 
 fn definition<K: CustomResourceExt>(object_rules: Rules) -> Value {
     let mut definition = serde_json::to_value(K::crd()).expect("a definition is plain data, always JSON");
     let schema = definition
-        .pointer_mut(SCHEMA)
+        .pointer_mut(SCHEMA_POINTER)
         .and_then(Value::as_object_mut)
         .expect("the derivation gives one version with a schema");
-    tidy(schema);
+    normalize(schema);
     schema.remove("title");
     // kstatus takes an object without a status for ready, and one whose generation is not observed for in progress.
     if let Some(Value::Object(status)) = schema.get_mut("properties").and_then(|fields| fields.get_mut("status")) {
@@ -80,7 +80,7 @@ fn definition<K: CustomResourceExt>(object_rules: Rules) -> Value {
 }
 
 /// Brings a derived schema to what the API server knows, here and below.
-fn tidy(schema: &mut Map<String, Value>) {
+fn normalize(schema: &mut Map<String, Value>) {
     // `null` for a field that is not nullable counts as leaving it out, and then its default applies: so nothing is nullable.
     schema.remove("nullable");
     if schema.get("default").is_some_and(Value::is_null) {
@@ -107,11 +107,11 @@ fn tidy(schema: &mut Map<String, Value>) {
         *format = Value::from("int64");
     }
     if let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) {
-        properties.values_mut().filter_map(Value::as_object_mut).for_each(tidy);
+        properties.values_mut().filter_map(Value::as_object_mut).for_each(normalize);
     }
     for inner in ["items", "additionalProperties"] {
         if let Some(inner) = schema.get_mut(inner).and_then(Value::as_object_mut) {
-            tidy(inner);
+            normalize(inner);
         }
     }
 }

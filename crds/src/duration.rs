@@ -32,7 +32,7 @@ impl Duration {
     #[must_use]
     pub fn portable(&self) -> Self {
         match kvfleet_units::duration::milliseconds(&self.0) {
-            Ok(millis) if self.0.contains(['.', 'd', 'w']) => Self(kvfleet_units::duration::text(millis)),
+            Ok(millis) if self.0.contains(['.', 'd', 'w']) => Self(kvfleet_units::duration::format(millis)),
             _ => self.clone(),
         }
     }

@@ -30,9 +30,9 @@ pub const GROUP: &str = "kvfleet.dev";
 pub const VERSION: &str = "v1alpha1";
 
 /// How a manifest spells a value of a fixed set, such as `IfNotPresent`.
-pub fn spelling(value: &impl Serialize) -> String {
-    let spelt = serde_json::to_value(value).and_then(serde_json::from_value);
-    spelt.expect("a variant without fields is always a text")
+pub fn variant_name(value: &impl Serialize) -> String {
+    let name = serde_json::to_value(value).and_then(serde_json::from_value);
+    name.expect("a variant without fields is always a text")
 }
 
 /// Whether nothing is set: then a manifest leaves the field out.

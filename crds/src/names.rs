@@ -205,28 +205,28 @@ impl ClusterNames {
 
     /// What selects the members of all shards. It never changes.
     pub fn selector(&self) -> Labels {
-        let application = labelled(Labels::new(), LABEL_APPLICATION, NODE_APPLICATION);
-        labelled(application, LABEL_INSTANCE, &self.cluster)
+        let application = with_label(Labels::new(), LABEL_APPLICATION, NODE_APPLICATION);
+        with_label(application, LABEL_INSTANCE, &self.cluster)
     }
 
     /// What selects the members of one shard. It never changes.
     pub fn shard_selector(&self, shard: u32) -> Labels {
-        labelled(self.selector(), LABEL_SHARD, &shard.to_string())
+        with_label(self.selector(), LABEL_SHARD, &shard.to_string())
     }
 
     /// What selects the pods that lead their shard.
     pub fn primary_selector(&self) -> Labels {
-        labelled(self.selector(), LABEL_ROLE, ROLE_PRIMARY)
+        with_label(self.selector(), LABEL_ROLE, ROLE_PRIMARY)
     }
 
     /// The labels of every object made for the cluster.
     pub fn labels(&self) -> Labels {
-        labelled(self.selector(), LABEL_MANAGED_BY, MANAGER)
+        with_label(self.selector(), LABEL_MANAGED_BY, MANAGER)
     }
 
     /// The labels of every object made for one shard.
     pub fn shard_labels(&self, shard: u32) -> Labels {
-        labelled(self.shard_selector(shard), LABEL_MANAGED_BY, MANAGER)
+        with_label(self.shard_selector(shard), LABEL_MANAGED_BY, MANAGER)
     }
 
     /// [`Self::selector`] as text, for `status.selector` and list requests.
@@ -248,7 +248,7 @@ pub fn tenant_endpoint(cluster_endpoint: &str, tenant_name: &str) -> String {
 }
 
 /// The labels, and one more.
-pub fn labelled(mut labels: Labels, key: &str, value: &str) -> Labels {
+pub fn with_label(mut labels: Labels, key: &str, value: &str) -> Labels {
     labels.insert(key.to_owned(), value.to_owned());
     labels
 }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_those_of_the_contract() {
+    fn addresses_match_the_documented_format() {
         let names = ClusterNames::new("prod");
         assert_eq!(names.pod_host("storage", &names.pod(0, 2)), "prod-s0-2.prod-peers.storage.svc");
         assert_eq!(names.claim(0, 2), "data-prod-s0-2");

@@ -47,7 +47,7 @@ impl From<&str> for Quantity {
 /// Writes bytes with the largest binary unit that divides them: 1073741824 becomes `1Gi`.
 impl From<u64> for Quantity {
     fn from(bytes: u64) -> Self {
-        Self(quantity::text(bytes))
+        Self(quantity::format(bytes))
     }
 }
 

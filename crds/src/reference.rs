@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::definition;
 
 /// Fields whose insides Kubernetes documents.
-const AS_IN: [(&str, &str); 8] = [
+const KUBERNETES_FIELDS: [(&str, &str); 8] = [
     ("podSecurityContext", "as in a Pod"),
     ("containerSecurityContext", "as in a Pod"),
     ("dataFrom", "as in a NetworkPolicy"),
@@ -56,19 +56,19 @@ fn describe(page: &mut String, definition: &Value) -> std::fmt::Result {
         writeln!(page, "\n### {part}\n\n| field | type | default | meaning |\n|---|---|---|---|")?;
         if let Some(part_schema) = schema.pointer(&format!("/properties/{part}")) {
             let mut details = Vec::new();
-            rows(page, part, part_schema, &mut details)?;
+            write_rows(page, part, part_schema, &mut details)?;
             write_details(page, &details)?;
         }
     }
     writeln!(page, "\n### Rules\n\n| at | message |\n|---|---|")?;
-    rules(page, "", schema)
+    write_rules(page, "", schema)
 }
 
 /// What a description says after its first paragraph, with the fields that say it.
 type Details = Vec<(Vec<String>, String)>;
 
 /// A row for each field below `path`, depth first.
-fn rows(page: &mut String, path: &str, schema: &Value, details: &mut Details) -> std::fmt::Result {
+fn write_rows(page: &mut String, path: &str, schema: &Value, details: &mut Details) -> std::fmt::Result {
     let Some(properties) = schema.get("properties").and_then(Value::as_object) else {
         return Ok(());
     };
@@ -89,8 +89,8 @@ fn rows(page: &mut String, path: &str, schema: &Value, details: &mut Details) ->
         let shown = path.split_once('.').map_or(path.as_str(), |(_, inner)| inner);
         let (meaning, more) = description(field).split_once("\n\n").unwrap_or((description(field), ""));
         // The column before says it.
-        let said = format!(" Default {}.", default.trim_matches('`'));
-        let meaning = in_a_cell(meaning.strip_suffix(&said).unwrap_or(meaning));
+        let suffix = format!(" Default {}.", default.trim_matches('`'));
+        let meaning = table_cell(meaning.strip_suffix(&suffix).unwrap_or(meaning));
         writeln!(page, "| `{shown}` | {} | {default} | {meaning} |", type_of(name, field))?;
         if !more.is_empty() {
             match details.iter_mut().find(|(_, text)| text == more) {
@@ -98,12 +98,12 @@ fn rows(page: &mut String, path: &str, schema: &Value, details: &mut Details) ->
                 None => details.push((vec![format!("`{shown}`")], more.to_owned())),
             }
         }
-        if AS_IN.iter().any(|(field, _)| field == name) {
+        if KUBERNETES_FIELDS.iter().any(|(field, _)| field == name) {
             continue;
         }
-        rows(page, &path, field, details)?;
+        write_rows(page, &path, field, details)?;
         if let Some(item) = field.get("items") {
-            rows(page, &format!("{path}[]"), item, details)?;
+            write_rows(page, &format!("{path}[]"), item, details)?;
         }
     }
     Ok(())
@@ -125,29 +125,29 @@ fn write_details(page: &mut String, details: &Details) -> std::fmt::Result {
     Ok(())
 }
 
-fn rules(page: &mut String, path: &str, schema: &Value) -> std::fmt::Result {
-    let own = schema.get("x-kubernetes-validations").and_then(Value::as_array);
-    for rule in own.into_iter().flatten() {
+fn write_rules(page: &mut String, path: &str, schema: &Value) -> std::fmt::Result {
+    let validations = schema.get("x-kubernetes-validations").and_then(Value::as_array);
+    for rule in validations.into_iter().flatten() {
         let text = |name: &str| rule.get(name).and_then(Value::as_str).unwrap_or_default();
         let field = format!("{path}{}", text("fieldPath"));
-        let at = field.trim_start_matches('.');
+        let location = field.trim_start_matches('.');
         writeln!(
             page,
             "| `{}` | {} |",
-            if at.is_empty() { "metadata.name" } else { at },
-            in_a_cell(text("message")),
+            if location.is_empty() { "metadata.name" } else { location },
+            table_cell(text("message")),
         )?;
     }
     let properties = schema.get("properties").and_then(Value::as_object);
     for (name, field) in properties.into_iter().flatten() {
-        rules(page, &format!("{path}.{name}"), field)?;
+        write_rules(page, &format!("{path}.{name}"), field)?;
     }
     Ok(())
 }
 
 fn type_of(name: &str, field: &Value) -> String {
     let simple = field.get("type").and_then(Value::as_str).unwrap_or("quantity");
-    if let Some((_, kind)) = AS_IN.iter().find(|(field, _)| *field == name) {
+    if let Some((_, kind)) = KUBERNETES_FIELDS.iter().find(|(field, _)| *field == name) {
         let simple = if simple == "array" { "list" } else { simple };
         return format!("{simple}, {kind}");
     }
@@ -167,6 +167,6 @@ fn description(schema: &Value) -> &str {
 }
 
 /// A cell of a Markdown table holds no line break and no bare bar.
-fn in_a_cell(text: &str) -> String {
+fn table_cell(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
 }

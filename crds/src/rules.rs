@@ -37,24 +37,24 @@ pub(crate) fn transition(rule: &str, message: &str) -> Rules {
 /// A rule that is stricter than in an earlier release. It passes while the value is unchanged, so a stored object stays editable.
 /// Kubernetes' own ratcheting is not enough: in 1.30 it does not cover writes of status.
 pub(crate) fn ratcheted(rule: &str, message: &str) -> Rules {
-    unless_stored(rule, "oldSelf.value() == self", message)
+    unless_unchanged(rule, "oldSelf.value() == self", message)
 }
 
 /// As [`ratcheted`], for one entry of a map. It passes if the entry is absent.
 pub(crate) fn ratcheted_entry(key: &str, rule: &str, message: &str) -> Rules {
     let unchanged = format!("'{key}' in oldSelf.value() && oldSelf.value()['{key}'] == self['{key}']");
-    unless_stored(&format!("!('{key}' in self) || {rule}"), &unchanged, message)
+    unless_unchanged(&format!("!('{key}' in self) || {rule}"), &unchanged, message)
 }
 
-fn unless_stored(rule: &str, unchanged: &str, message: &str) -> Rules {
+fn unless_unchanged(rule: &str, unchanged: &str, message: &str) -> Rules {
     let rule = format!("{rule} || (oldSelf.hasValue() && {unchanged})");
     vec![Rule::new(rule).message(message).optional_old_self(true)]
 }
 
 /// The optional `field` of an object may not change, appear or disappear.
-pub(crate) fn fixed(field: &str, message: &str) -> Rules {
+pub(crate) fn immutable(field: &str, message: &str) -> Rules {
     let rule = format!("has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})");
-    at(field, transition(&rule, message))
+    at_field(field, transition(&rule, message))
 }
 
 /// Whether what this expression names is well formed: the rules between fields leave others to the field's own rule.
@@ -63,26 +63,24 @@ pub(crate) fn is_quantity(expression: &str) -> String {
 }
 
 /// The quantity `field` is well formed, and lies between `least` and `most`.
-pub(crate) fn quantity(field: &str, least: &str, most: &str) -> Rules {
+pub(crate) fn quantity(field: &str, min: &str, max: &str) -> Rules {
     // Each conversion to a string and each parse counts against the API server's cost budget.
-    let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{least}')) >= 0 && q.compareTo(quantity('{most}')) <= 0)");
-    let integer = format!("int(self) >= quantity('{least}').asInteger() && int(self) <= quantity('{most}').asInteger()");
+    let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{min}')) >= 0 && q.compareTo(quantity('{max}')) <= 0)");
+    let integer = format!("int(self) >= quantity('{min}').asInteger() && int(self) <= quantity('{max}').asInteger()");
     rule(
         &format!("type(self) == int ? {integer} : self.matches(r'{QUANTITY}') && isQuantity(self) && {parsed}"),
-        &format!("{field} must be a whole number of bytes from {least} to {most}, or a number with a unit: 65536, 64Ki, 1.5Gi"),
+        &format!("{field} must be a whole number of bytes from {min} to {max}, or a number with a unit: 65536, 64Ki, 1.5Gi"),
     )
 }
 
 /// The duration `field` is well formed, and lies between `least` and `most`.
-pub(crate) fn duration(field: &str, least: &str, most: &str) -> Rules {
+pub(crate) fn duration(field: &str, min: &str, max: &str) -> Rules {
     rule(
         &format!(
-            "self.matches(r'{DURATION}') && [{}].all(n, n >= int(duration('{least}')) && n <= int(duration('{most}')))",
+            "self.matches(r'{DURATION}') && [{}].all(n, n >= int(duration('{min}')) && n <= int(duration('{max}')))",
             nanoseconds("self")
         ),
-        &format!(
-            "{field} must be a duration from {least} to {most}, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h"
-        ),
+        &format!("{field} must be a duration from {min} to {max}, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h"),
     )
 }
 
@@ -94,7 +92,7 @@ pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message:
         nanoseconds(&format!("self.{larger}")),
         nanoseconds(&format!("self.{smaller}"))
     );
-    at(larger, rule(&ratio, message))
+    at_field(larger, rule(&ratio, message))
 }
 
 /// `smaller` is at most `larger`, both optional durations of one object. A malformed one is left
@@ -106,10 +104,10 @@ pub(crate) fn duration_order(smaller: &str, larger: &str, message: &str) -> Rule
         nanoseconds(&format!("self.{smaller}")),
         nanoseconds(&format!("self.{larger}"))
     );
-    at(smaller, rule(&order, message))
+    at_field(smaller, rule(&order, message))
 }
 
 /// The same rules, whose violation names a field of the object that they stand on.
-pub(crate) fn at(field: &str, rules: Rules) -> Rules {
+pub(crate) fn at_field(field: &str, rules: Rules) -> Rules {
     rules.into_iter().map(|rule| rule.field_path(format!(".{field}"))).collect()
 }

@@ -85,7 +85,7 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::fixed(
+#[schemars(extend("x-kubernetes-validations" = rules::immutable(
     "tenantName",
     "tenantName may not change, appear or disappear: it is in the URLs of the tenant's data, so create another Tenant",
 )))]

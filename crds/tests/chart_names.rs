@@ -15,20 +15,20 @@ fn template(path: &str) -> String {
 }
 
 #[test]
-fn rights_on_secrets_are_granted_under_the_names_that_the_operator_uses() {
-    let rights = template("rbac/secrets.yaml");
+fn secret_rbac_uses_the_operators_names() {
+    let rbac = template("rbac/secrets.yaml");
     let policies = template("admission/bindings.yaml");
     for binding in [names::NAMESPACE_BINDING_CLUSTERS, names::NAMESPACE_BINDING_TENANTS] {
         assert!(policies.contains(&format!("'{binding}'")), "{binding}");
         assert!(policies.contains(&format!("\"{binding}\"")), "{binding}");
-        assert!(rights.contains(&format!("resourceNames: [{binding}]")), "{binding}");
+        assert!(rbac.contains(&format!("resourceNames: [{binding}]")), "{binding}");
     }
-    assert!(rights.contains(&format!("resourceNames: [{}]", names::NAMESPACE_ROLE)));
+    assert!(rbac.contains(&format!("resourceNames: [{}]", names::NAMESPACE_ROLE)));
     assert!(policies.contains(&format!("roleRef.name == '{}'", names::NAMESPACE_ROLE)));
 }
 
 #[test]
-fn no_right_reaches_secrets_but_the_one_that_is_bound_by_namespace() {
+fn only_the_namespace_role_grants_access_to_secrets() {
     for path in ["rbac/operator.yaml", "rbac/lease.yaml", "hooks/lift-finalizers.yaml"] {
         let text = template(path);
         assert!(!text.contains("secrets"), "{path}");

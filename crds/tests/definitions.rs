@@ -25,7 +25,7 @@ fn each_field(schema: &Value, path: &str, visit: &mut impl FnMut(&str, &Value)) 
 }
 
 #[test]
-fn every_field_says_what_it_is() {
+fn every_field_has_a_description() {
     for definition in definition::all() {
         let mut fields = 0;
         each_field(definition::schema(&definition), "", &mut |path, field| {
@@ -38,7 +38,7 @@ fn every_field_says_what_it_is() {
 }
 
 #[test]
-fn schemas_are_what_the_api_server_takes_without_a_warning() {
+fn schemas_cause_no_api_server_warnings() {
     for definition in definition::all() {
         each_field(definition::schema(&definition), "", &mut |path, field| {
             assert!(field.get("nullable").is_none(), "{path} is nullable");
@@ -110,15 +110,15 @@ fn generated_files_are_up_to_date() {
 
 /// The defaults of the schema and of the types are one: what the API server fills in is what the operator would.
 #[test]
-fn defaults_of_the_schema_are_those_of_the_types() {
-    fn filled(schema: &Value, given: &Value) -> Value {
-        let mut object = given.clone();
+fn schema_defaults_match_serde_defaults() {
+    fn with_defaults(schema: &Value, input: &Value) -> Value {
+        let mut object = input.clone();
         for (name, field) in schema.get("properties").and_then(Value::as_object).into_iter().flatten() {
             let members = object.as_object_mut().unwrap();
             let value = members.get(name).or(field.get("default")).cloned();
             if let Some(value) = value {
                 let value = if field.get("properties").is_some() {
-                    filled(field, &value)
+                    with_defaults(field, &value)
                 } else {
                     value
                 };
@@ -128,20 +128,20 @@ fn defaults_of_the_schema_are_those_of_the_types() {
         object
     }
     let [cluster, tenant] = definition::all();
-    let given = json!({ "storage": { "size": "1Gi" } });
-    let typed: cluster::KvClusterSpec = serde_json::from_value(given.clone()).unwrap();
+    let input = json!({ "storage": { "size": "1Gi" } });
+    let typed: cluster::KvClusterSpec = serde_json::from_value(input.clone()).unwrap();
     let spec = definition::schema(&cluster).pointer("/properties/spec").unwrap();
-    assert_eq!(serde_json::to_value(typed).unwrap(), filled(spec, &given));
+    assert_eq!(serde_json::to_value(typed).unwrap(), with_defaults(spec, &input));
 
-    let given = json!({ "clusterRef": { "name": "demo" } });
-    let typed: kvfleet_crds::TenantSpec = serde_json::from_value(given.clone()).unwrap();
+    let input = json!({ "clusterRef": { "name": "demo" } });
+    let typed: kvfleet_crds::TenantSpec = serde_json::from_value(input.clone()).unwrap();
     let spec = definition::schema(&tenant).pointer("/properties/spec").unwrap();
-    assert_eq!(serde_json::to_value(typed).unwrap(), filled(spec, &given));
+    assert_eq!(serde_json::to_value(typed).unwrap(), with_defaults(spec, &input));
 }
 
 /// An object that was stored under other rules is read all the same: one bad object must not hide the others.
 #[test]
-fn reading_is_more_tolerant_than_admission() {
+fn deserialization_accepts_invalid_values() {
     let cluster: KvCluster = serde_json::from_value(json!({
         "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "Odd" },
         "spec": { "storage": { "size": -5, "later": true }, "replicas": 4, "replication": { "heartbeatInterval": "soon" } },
@@ -154,7 +154,7 @@ fn reading_is_more_tolerant_than_admission() {
 
 /// Each example holds only fields that exist, spelt as they are: what it says survives a round through the types.
 #[test]
-fn examples_survive_the_types() {
+fn examples_round_trip() {
     fn contains(whole: &Value, part: &Value, path: &str) {
         match part {
             Value::Object(members) => members.iter().for_each(|(name, inner)| {
@@ -174,15 +174,15 @@ fn examples_survive_the_types() {
             continue;
         }
         for document in serde_yaml::Deserializer::from_str(&fs::read_to_string(&path).unwrap()) {
-            let given: Value = serde::Deserialize::deserialize(document).unwrap();
+            let input: Value = serde::Deserialize::deserialize(document).unwrap();
             let name = path.display().to_string();
-            let read = match given.get("kind").and_then(Value::as_str) {
-                Some("KvCluster") => serde_json::to_value(serde_json::from_value::<KvCluster>(given.clone()).unwrap()),
-                Some("Tenant") => serde_json::to_value(serde_json::from_value::<Tenant>(given.clone()).unwrap()),
+            let read = match input.get("kind").and_then(Value::as_str) {
+                Some("KvCluster") => serde_json::to_value(serde_json::from_value::<KvCluster>(input.clone()).unwrap()),
+                Some("Tenant") => serde_json::to_value(serde_json::from_value::<Tenant>(input.clone()).unwrap()),
                 Some("Namespace") => continue,
                 other => panic!("{name}: unexpected kind {other:?}"),
             };
-            contains(&read.unwrap(), &given, &name);
+            contains(&read.unwrap(), &input, &name);
             documents += 1;
         }
     }

@@ -5,16 +5,16 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::{kubectl, namespace::PATIENCE, wait};
+use crate::{kubectl, namespace::TIMEOUT, wait};
 
 /// The namespace of the release.
 pub const NAMESPACE: &str = "kvfleet-system";
 
 /// Installs this checkout's chart as `make install` does when it is dropped, also when the test fails.
 #[derive(Debug)]
-pub struct Restore;
+pub struct RestoreGuard;
 
-impl Drop for Restore {
+impl Drop for RestoreGuard {
     fn drop(&mut self) {
         if let Err(error) = script("dev/cluster/install", &["--force-conflicts"]) {
             eprintln!("the release is not as it was: {error:#}");
@@ -29,7 +29,7 @@ impl Drop for Restore {
 pub fn install(arguments: &[&str]) -> Result<()> {
     // Other tests scale the Deployment, which makes kubectl a manager of its fields.
     script("dev/cluster/install", &[&["--force-conflicts"], arguments].concat())?;
-    settled()
+    await_rollout()
 }
 
 /// Runs `helm` in the release's namespace and gives its standard output.
@@ -52,7 +52,7 @@ pub fn script(path: &str, arguments: &[&str]) -> Result<String> {
 ///
 /// # Errors
 /// When the rollout does not end.
-pub fn settled() -> Result<()> {
+pub fn await_rollout() -> Result<()> {
     kubectl::run(&[
         "--namespace",
         NAMESPACE,
@@ -61,7 +61,7 @@ pub fn settled() -> Result<()> {
         "deployment/kvfleet",
         "--timeout=120s",
     ])?;
-    wait::until_true("the earlier operator is gone", PATIENCE, || {
+    wait::until_true("the earlier operator is gone", TIMEOUT, || {
         let pods = kubectl::json(&[
             "--namespace",
             NAMESPACE,

@@ -40,7 +40,7 @@ pub fn run(arguments: &[&str]) -> Result<String> {
 /// # Errors
 /// When it fails: with its arguments and its standard error.
 pub fn run_with_input(arguments: &[&str], input: &str) -> Result<String> {
-    let output = attempt(arguments, input)?;
+    let output = try_run(arguments, input)?;
     if !output.status.success() {
         bail!(
             "kubectl {}: {}",
@@ -55,7 +55,7 @@ pub fn run_with_input(arguments: &[&str], input: &str) -> Result<String> {
 ///
 /// # Errors
 /// When it cannot be started.
-pub fn attempt(arguments: &[&str], input: &str) -> Result<Output> {
+pub fn try_run(arguments: &[&str], input: &str) -> Result<Output> {
     let mut child = command(arguments)?
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

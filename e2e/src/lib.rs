@@ -7,12 +7,12 @@
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod chart;
-pub mod forward;
 pub mod kubectl;
 pub mod load;
 pub mod manifest;
 pub mod namespace;
 pub mod operator;
+pub mod port_forward;
 pub mod probe;
 pub mod process;
 pub mod wait;

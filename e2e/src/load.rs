@@ -8,20 +8,20 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use anyhow::Result;
 use kvfleet_client::data::Client;
 use kvfleet_proof::{
-    dice::{self, Dice},
-    history::{self, Keys, Load, Mix, Plan, Record, Recorder, Seen},
-    linearizability::Call,
+    history::{self, KeyMode, Load, OpMix, OpRecord, OpResult, Recorder, Workload},
+    linearizability::Request,
+    rng::{self, SeededRng},
 };
 use serde::{Deserialize, Serialize};
 
 /// How long a key may refuse to be read back.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Acknowledged writes without which a run shows nothing.
-const ENOUGH: u16 = 100;
+const MIN_WRITES: u16 = 100;
 
 /// What a load run saw.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
+pub struct LoadReport {
     /// Writes that were acknowledged.
     pub acknowledged: u64,
     /// Writes that were not.
@@ -36,14 +36,14 @@ pub struct Report {
     pub contradiction: Option<String>,
 }
 
-impl Report {
+impl LoadReport {
     /// That nothing was lost, and that enough was written to say so.
     ///
     /// # Panics
     /// When it was not so.
-    pub fn assert_sound(&self) {
+    pub fn assert_consistent(&self) {
         assert!(
-            self.lost.is_empty() && self.contradiction.is_none() && self.acknowledged >= u64::from(ENOUGH),
+            self.lost.is_empty() && self.contradiction.is_none() && self.acknowledged >= u64::from(MIN_WRITES),
             "{self:?}"
         );
     }
@@ -60,33 +60,33 @@ pub async fn run(
     prefix: &str,
     workers: u32,
     until: impl Future<Output = ()>,
-    started: impl FnOnce(),
-) -> Result<Report> {
-    let (recorder, begun) = (Recorder::default(), UNIX_EPOCH.elapsed()?);
-    let plan = Plan {
+    on_start: impl FnOnce(),
+) -> Result<LoadReport> {
+    let (recorder, start) = (Recorder::default(), UNIX_EPOCH.elapsed()?);
+    let plan = Workload {
         members: &[0],
         clients: workers,
-        mix: Mix::WRITES,
-        keys: Keys::Once,
-        timeout: PATIENCE,
+        mix: OpMix::WRITES,
+        keys: KeyMode::Unique,
+        timeout: TIMEOUT,
         prefix,
     };
     // A client of its own for each, so a connection of its own: they do not all hang on one member.
     let connect = |_| Ok(Client::new(endpoint, token)?);
-    let mut load = Load::start_with(connect, &plan, &Dice::new(dice::seed()), &recorder)?;
-    load.more(ENOUGH.into()).await?;
-    started();
+    let mut load = Load::start_with(connect, &plan, &SeededRng::new(rng::seed()), &recorder)?;
+    load.wait_for(MIN_WRITES.into()).await?;
+    on_start();
     until.await;
     let end = recorder.now();
     load.stop().await?;
 
     let history = recorder.history();
-    let (gap, at) = largest_gap(history.acknowledged().map(|record| record.answered).collect(), end);
-    let mut report = Report {
+    let (gap, gap_start) = largest_gap(history.acknowledged().map(|record| record.completed).collect(), end);
+    let mut report = LoadReport {
         acknowledged: history.acknowledged().count() as u64,
         largest_gap_ms: gap as f64 / 1e6,
-        largest_gap_at: (begun + Duration::from_nanos(at)).as_secs_f64(),
-        ..Report::default()
+        largest_gap_at: (start + Duration::from_nanos(gap_start)).as_secs_f64(),
+        ..LoadReport::default()
     };
     report.failed = history.records.len() as u64 - report.acknowledged;
     let client = Client::new(endpoint, token)?;
@@ -94,38 +94,41 @@ pub async fn run(
         recorder.add(read_back(&client, written, &recorder).await?);
     }
     let history = recorder.history();
-    report.lost = history.lost().into_iter().map(|record| record.key.clone()).collect();
-    report.contradiction = history.judge().err();
+    report.lost = history.lost_writes().into_iter().map(|record| record.key.clone()).collect();
+    report.contradiction = history.verify().err();
     Ok(report)
 }
 
 /// Between two of these moments: its length and its start. A run that ends in silence counts that silence too.
-fn largest_gap(mut answered: Vec<u64>, end: u64) -> (u64, u64) {
-    answered.push(end);
-    answered.sort_unstable();
-    let gaps = answered.iter().zip(answered.iter().skip(1)).map(|(one, next)| (next - one, *one));
+fn largest_gap(mut ack_times: Vec<u64>, end: u64) -> (u64, u64) {
+    ack_times.push(end);
+    ack_times.sort_unstable();
+    let gaps = ack_times
+        .iter()
+        .zip(ack_times.iter().skip(1))
+        .map(|(previous, next)| (next - previous, *previous));
     gaps.max().unwrap_or((end, 0))
 }
 
-async fn read_back(client: &Client, written: &Record, recorder: &Recorder) -> Result<Record> {
-    let patience = Instant::now() + PATIENCE;
+async fn read_back(client: &Client, written: &OpRecord, recorder: &Recorder) -> Result<OpRecord> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let called = recorder.now();
-        let seen = match client.get(&written.key).await {
-            Ok(None) => Seen::Absent,
-            Ok(Some(item)) => history::found(&item.value, item.revision)?,
-            Err(error) if error.is_retryable() && Instant::now() < patience => {
+        let invoked = recorder.now();
+        let result = match client.get(&written.key).await {
+            Ok(None) => OpResult::Absent,
+            Ok(Some(item)) => history::parse_read(&item.value, item.revision)?,
+            Err(error) if error.is_retryable() && Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             }
             Err(error) => return Err(error.into()),
         };
-        return Ok(Record {
+        return Ok(OpRecord {
             client: written.client,
-            call: Call::Get,
-            seen,
-            called,
-            answered: recorder.now(),
+            request: Request::Get,
+            result,
+            invoked,
+            completed: recorder.now(),
             ..written.clone()
         });
     }
@@ -136,7 +139,7 @@ mod tests {
     use super::largest_gap;
 
     #[test]
-    fn the_silence_at_the_end_counts() {
+    fn trailing_gap_is_counted() {
         assert_eq!(largest_gap(vec![5, 1, 2], 6), (3, 2));
         assert_eq!(largest_gap(vec![1, 2], 9), (7, 2));
     }

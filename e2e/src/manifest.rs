@@ -6,25 +6,25 @@ pub fn cluster(name: &str, replicas: u32) -> String {
 }
 
 /// The same with more lines of `spec`, indented by two spaces.
-pub fn cluster_with(name: &str, replicas: u32, more: &str) -> String {
+pub fn cluster_with(name: &str, replicas: u32, extra: &str) -> String {
     format!(
-        "apiVersion: kvfleet.dev/v1alpha1\nkind: KvCluster\nmetadata: {{name: {name}}}\nspec:\n  replicas: {replicas}\n  storage: {{size: 256Mi}}\n{more}\n"
+        "apiVersion: kvfleet.dev/v1alpha1\nkind: KvCluster\nmetadata: {{name: {name}}}\nspec:\n  replicas: {replicas}\n  storage: {{size: 256Mi}}\n{extra}\n"
     )
 }
 
 /// A tenant that may send as fast as a test can, with these lines of `spec`, indented by two spaces.
-pub fn tenant(name: &str, cluster: &str, more: &str) -> String {
+pub fn tenant(name: &str, cluster: &str, extra: &str) -> String {
     format!(
-        "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {{name: {name}}}\nspec:\n  clusterRef: {{name: {cluster}}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n{more}\n"
+        "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {{name: {name}}}\nspec:\n  clusterRef: {{name: {cluster}}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n{extra}\n"
     )
 }
 
 /// A cluster of `replicas` members and its tenant `acme`, with these lines of the tenant's `spec`.
-pub fn store(name: &str, replicas: u32, more: &str) -> String {
-    format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, more))
+pub fn store(name: &str, replicas: u32, extra: &str) -> String {
+    format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, extra))
 }
 
 /// A tenant of a cluster in another namespace, with these lines of `spec`.
-pub fn guest(name: &str, namespace: &str, cluster: &str, more: &str) -> String {
-    tenant(name, &format!("{cluster}, namespace: {namespace}"), more)
+pub fn remote_tenant(name: &str, namespace: &str, cluster: &str, extra: &str) -> String {
+    tenant(name, &format!("{cluster}, namespace: {namespace}"), extra)
 }

@@ -10,10 +10,10 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{kubectl, process::Process, wait};
+use crate::{kubectl, process::PodProcess, wait};
 
 /// Long enough for pods to be scheduled, started and formed on a busy two-core machine; the tests that promise a time check it themselves.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A namespace that lives as long as this value.
 #[derive(Debug)]
@@ -48,10 +48,10 @@ impl Namespace {
     ///
     /// # Errors
     /// When the cluster refuses it.
-    pub fn new(purpose: &str) -> Result<Self> {
+    pub fn new(prefix: &str) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
-        let name = format!("e2e-{purpose}-{:x}-{}", now % 0xFFF_FFFF, COUNT.fetch_add(1, Ordering::Relaxed));
+        let name = format!("e2e-{prefix}-{:x}-{}", now % 0xFFF_FFFF, COUNT.fetch_add(1, Ordering::Relaxed));
         kubectl::run(&["create", "namespace", &name])?;
         let namespace = Namespace { name };
         let restricted = "pod-security.kubernetes.io/enforce=restricted";
@@ -97,7 +97,7 @@ impl Namespace {
     /// Awaits `Ready=True` for the present generation; says how long it took.
     ///
     /// # Errors
-    /// When it takes longer than [`PATIENCE`].
+    /// When it takes longer than [`TIMEOUT`].
     pub fn ready(&self, object: &str) -> Result<Duration> {
         self.await_condition(object, "Ready", "True")
     }
@@ -105,18 +105,18 @@ impl Namespace {
     /// Awaits a condition for the present generation; says how long it took.
     ///
     /// # Errors
-    /// When it takes longer than [`PATIENCE`].
+    /// When it takes longer than [`TIMEOUT`].
     pub fn await_condition(&self, object: &str, condition: &str, status: &str) -> Result<Duration> {
-        let what = format!("{object} {condition}={status}");
-        wait::until_true(&what, PATIENCE, || self.condition(object, condition, status))
+        let description = format!("{object} {condition}={status}");
+        wait::until_true(&description, TIMEOUT, || self.condition(object, condition, status))
     }
 
     /// Awaits what follows Ready by a look of the operator: the count of tenants, and the feature level, which rises in a new group.
     ///
     /// # Errors
-    /// When it takes longer than [`PATIENCE`].
-    pub fn settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
-        wait::until_true("the level and the tenants in status", PATIENCE, || {
+    /// When it takes longer than [`TIMEOUT`].
+    pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
+        wait::until_true("the level and the tenants in status", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
             Ok(object.pointer("/status/shards/0/level") == Some(&4.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
         })
@@ -125,7 +125,7 @@ impl Namespace {
     /// Sets a Tenant's requests a second, and waits until that is in force.
     ///
     /// # Errors
-    /// When it is refused, or takes longer than [`PATIENCE`].
+    /// When it is refused, or takes longer than [`TIMEOUT`].
     pub fn set_rate(&self, tenant: &str, requests: u32) -> Result<()> {
         let tenant = format!("tenant/{tenant}");
         let change = serde_json::json!({ "spec": { "rateLimit": { "requestsPerSecond": requests } } });
@@ -162,14 +162,14 @@ impl Namespace {
     ///
     /// # Errors
     /// As [`wait::measured`].
-    pub fn told(&self, object: &str, condition: &str, reason: &str, limit: Duration) -> Result<Condition> {
-        let what = format!("{object} {condition} {reason}");
-        let told = wait::measured(&what, limit, || {
+    pub fn await_reason(&self, object: &str, condition: &str, reason: &str, limit: Duration) -> Result<Condition> {
+        let description = format!("{object} {condition} {reason}");
+        let matched = wait::measured(&description, limit, || {
             let found = Condition::of(&self.json(&["get", object])?, condition);
             Ok(Some(found).filter(|found| found.reason == reason))
         })?;
-        println!("{what}: {}", told.message);
-        Ok(told)
+        println!("{description}: {}", matched.message);
+        Ok(matched)
     }
 
     /// Merges a change into an object.
@@ -235,7 +235,7 @@ impl Namespace {
     /// # Errors
     /// When there is not exactly one such process, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
     pub fn kill(&self, pod: &str) -> Result<()> {
-        Process::find(&self.name, pod, "kvnode")?.signal("KILL")
+        PodProcess::find(&self.name, pod, "kvnode")?.signal("KILL")
     }
 
     fn arguments<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
@@ -247,10 +247,10 @@ impl Namespace {
     /// Prints what a person needs to see why a test failed.
     fn dump(&self) {
         eprintln!("\n===== namespace {} =====", self.name);
-        let everything = "kvclusters,tenants,statefulsets,pods,services,persistentvolumeclaims,configmaps,poddisruptionbudgets";
+        let kinds = "kvclusters,tenants,statefulsets,pods,services,persistentvolumeclaims,configmaps,poddisruptionbudgets";
         let members = "--selector=app.kubernetes.io/name=kvnode";
         for arguments in [
-            &["get", everything, "-o", "wide"][..],
+            &["get", kinds, "-o", "wide"][..],
             &["get", "kvclusters,tenants", "-o", "yaml"],
             &["get", "events", "--sort-by=.lastTimestamp"],
             &["logs", members, "--tail=60", "--prefix", "--all-containers"],

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{chart::NAMESPACE, process::Process};
+use crate::{chart::NAMESPACE, process::PodProcess};
 
 /// `kubectl` in the operator's namespace.
 ///
@@ -28,9 +28,9 @@ pub fn active() -> Result<String> {
 /// Sends a signal to a replica.
 ///
 /// # Errors
-/// As [`Process::signal`].
+/// As [`PodProcess::signal`].
 pub fn signal(pod: &str, signal: &str) -> Result<()> {
-    Process::find(NAMESPACE, pod, "kvfleet-operator")?.signal(signal)
+    PodProcess::find(NAMESPACE, pod, "kvfleet-operator")?.signal(signal)
 }
 
 /// What one replica, or any, has written in a namespace, by the API server's audit log.
@@ -42,7 +42,7 @@ pub fn writes(namespace: &str, replica: Option<&str>) -> Result<Vec<String>> {
         .context("KVFLEET_E2E_AUDIT is not set: it names the command that prints the API server's audit log")?;
     let output = Command::new(&program).output().with_context(|| program.clone())?;
     anyhow::ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
-    let mut found = Vec::new();
+    let mut requests = Vec::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
         let Ok(event) = serde_json::from_str::<Value>(line) else { continue };
         let text = |path: &str| event.pointer(path).and_then(Value::as_str).unwrap_or_default();
@@ -50,8 +50,8 @@ pub fn writes(namespace: &str, replica: Option<&str>) -> Result<Vec<String>> {
         let operator = text("/user/username").starts_with("system:serviceaccount:kvfleet-system:")
             && replica.is_none_or(|pod| text("/user/extra/authentication.kubernetes.io~1pod-name/0") == pod);
         if write && operator && text("/objectRef/namespace") == namespace && text("/stage") == "ResponseComplete" {
-            found.push(["/verb", "/objectRef/resource", "/objectRef/name"].map(text).join(" "));
+            requests.push(["/verb", "/objectRef/resource", "/objectRef/name"].map(text).join(" "));
         }
     }
-    Ok(found)
+    Ok(requests)
 }

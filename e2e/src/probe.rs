@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::{
     kubectl, load, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     wait,
 };
 
@@ -27,9 +27,9 @@ pub struct Probe<'a> {
 ///
 /// # Errors
 /// When one of them does not come up.
-pub fn store<'a>(namespace: &'a Namespace, name: &str, replicas: u32, more: &str) -> Result<(Probe<'a>, Credentials)> {
+pub fn deploy<'a>(namespace: &'a Namespace, name: &str, replicas: u32, extra: &str) -> Result<(Probe<'a>, Credentials)> {
     let probe = Probe::start(namespace)?;
-    namespace.apply(&manifest::store(name, replicas, more))?;
+    namespace.apply(&manifest::store(name, replicas, extra))?;
     namespace.ready(&format!("kvcluster/{name}"))?;
     namespace.ready("tenant/acme")?;
     Ok((probe, Credentials::of(namespace, "acme")?))
@@ -37,7 +37,7 @@ pub fn store<'a>(namespace: &'a Namespace, name: &str, replicas: u32, more: &str
 
 /// An HTTP answer.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status.
     pub status: u16,
     /// Headers, names in lower case.
@@ -46,7 +46,7 @@ pub struct Answer {
     pub body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     /// The `code` of a problem document.
     pub fn code(&self) -> Option<String> {
         let problem: Value = serde_json::from_str(&self.body).ok()?;
@@ -58,7 +58,7 @@ impl Answer {
     /// # Panics
     /// When it did not.
     #[track_caller]
-    pub fn assert_refused(&self, status: u16, code: &str) {
+    pub fn assert_rejected(&self, status: u16, code: &str) {
         assert_eq!((self.status, self.code().as_deref()), (status, Some(code)), "{self:?}");
     }
 
@@ -87,21 +87,24 @@ impl Credentials {
     /// When it is not there or lacks a member.
     pub fn of(namespace: &Namespace, tenant: &str) -> Result<Self> {
         let secret = namespace.secret(&format!("{tenant}-kv-credentials"))?;
-        let member = |name: &str| {
+        let entry = |name: &str| {
             secret
                 .get(name)
                 .cloned()
                 .with_context(|| format!("the credentials of {tenant} have no `{name}`"))
         };
         Ok(Credentials {
-            endpoint: member("endpoint")?,
-            token: member("token")?,
+            endpoint: entry("endpoint")?,
+            token: entry("token")?,
         })
     }
 
     /// The same tenant at another host: a pod's address, a forwarded port.
-    pub fn at(&self, host_and_port: &str) -> Self {
-        let path = self.endpoint.find("/api/").map_or("", |at| self.endpoint.get(at..).unwrap_or(""));
+    pub fn with_host(&self, host_and_port: &str) -> Self {
+        let path = self
+            .endpoint
+            .find("/api/")
+            .map_or("", |index| self.endpoint.get(index..).unwrap_or(""));
         Credentials {
             endpoint: format!("http://{host_and_port}{path}"),
             token: self.token.clone(),
@@ -113,7 +116,7 @@ impl Credentials {
     /// # Errors
     /// When the pod is not there.
     pub fn at_pod(&self, namespace: &Namespace, pod: &str) -> Result<Self> {
-        Ok(self.at(&format!("{}:8080", namespace.pod_field(pod, ".status.podIP")?)))
+        Ok(self.with_host(&format!("{}:8080", namespace.pod_field(pod, ".status.podIP")?)))
     }
 }
 
@@ -137,7 +140,7 @@ impl RunningLoad {
     ///
     /// # Errors
     /// When it failed.
-    pub fn report(mut self) -> Result<load::Report> {
+    pub fn report(mut self) -> Result<load::LoadReport> {
         let mut text = String::new();
         self.output.read_to_string(&mut text)?;
         let status = self.child.wait()?;
@@ -157,14 +160,14 @@ impl<'a> DetachedLoad<'a> {
     ///
     /// # Errors
     /// When it does not start.
-    pub fn start(namespace: &'a Namespace, Credentials { endpoint, token }: &Credentials, span: Duration) -> Result<Self> {
-        let seconds = format!("--seconds={}", span.as_secs());
+    pub fn start(namespace: &'a Namespace, Credentials { endpoint, token }: &Credentials, duration: Duration) -> Result<Self> {
+        let seconds = format!("--seconds={}", duration.as_secs());
         start_pod(
             namespace,
             "load",
             &["load", "--workers=4", "--endpoint", endpoint, "--token", token, &seconds],
         )?;
-        wait::until_true("the load starts", PATIENCE, || {
+        wait::until_true("the load starts", TIMEOUT, || {
             Ok(namespace.kubectl(&["logs", "load"])?.contains("started"))
         })?;
         Ok(DetachedLoad { namespace })
@@ -174,7 +177,7 @@ impl<'a> DetachedLoad<'a> {
     ///
     /// # Errors
     /// When it failed.
-    pub fn report(self) -> Result<load::Report> {
+    pub fn report(self) -> Result<load::LoadReport> {
         let text = self.namespace.kubectl(&["logs", "--follow", "load"])?;
         serde_json::from_str(text.lines().last().unwrap_or_default()).with_context(|| format!("the load run printed no report: {text}"))
     }
@@ -209,9 +212,9 @@ impl<'a> Probe<'a> {
     ///
     /// # Errors
     /// When no answer comes.
-    pub fn http(&self, method: &str, url: &str, more: &[&str]) -> Result<Answer> {
+    pub fn http(&self, method: &str, url: &str, extra: &[&str]) -> Result<HttpResponse> {
         let mut arguments = vec!["exec", "probe", "--", "/usr/local/bin/kvprobe", "http", method, url];
-        arguments.extend(more);
+        arguments.extend(extra);
         serde_json::from_str(&self.namespace.kubectl(&arguments)?).context("kvprobe printed no answer")
     }
 
@@ -219,18 +222,18 @@ impl<'a> Probe<'a> {
     ///
     /// # Errors
     /// When no answer comes.
-    pub fn key(&self, credentials: &Credentials, method: &str, key: &str, more: &[&str]) -> Result<Answer> {
-        self.tenant(credentials, method, &format!("keys/{key}"), more)
+    pub fn key(&self, credentials: &Credentials, method: &str, key: &str, extra: &[&str]) -> Result<HttpResponse> {
+        self.tenant(credentials, method, &format!("keys/{key}"), extra)
     }
 
     /// A request below the tenant's URL with its token.
     ///
     /// # Errors
     /// When no answer comes.
-    pub fn tenant(&self, credentials: &Credentials, method: &str, path: &str, more: &[&str]) -> Result<Answer> {
+    pub fn tenant(&self, credentials: &Credentials, method: &str, path: &str, extra: &[&str]) -> Result<HttpResponse> {
         let authorization = format!("Authorization: Bearer {}", credentials.token);
         let mut all = vec!["-H", authorization.as_str()];
-        all.extend(more);
+        all.extend(extra);
         self.http(method, &format!("{}/{path}", credentials.endpoint), &all)
     }
 

@@ -8,20 +8,20 @@ use crate::kubectl;
 
 /// A program in a pod. Once found, it can be reached without the API server.
 #[derive(Debug)]
-pub struct Process {
+pub struct PodProcess {
     node: String,
     pod_uid: String,
     program: String,
 }
 
-impl Process {
+impl PodProcess {
     /// Looks up where the pod runs.
     ///
     /// # Errors
     /// When the pod cannot be read.
     pub fn find(namespace: &str, pod: &str, program: &str) -> Result<Self> {
         let field = |path: &str| kubectl::run(&["--namespace", namespace, "get", "pod", pod, "-o", &format!("jsonpath={{{path}}}")]);
-        Ok(Process {
+        Ok(PodProcess {
             node: field(".spec.nodeName")?,
             pod_uid: field(".metadata.uid")?,
             program: program.to_owned(),
@@ -33,7 +33,7 @@ impl Process {
     /// # Errors
     /// When there is not exactly one such process.
     pub fn signal(&self, signal: &str) -> Result<()> {
-        let Process { node, pod_uid, program } = self;
+        let PodProcess { node, pod_uid, program } = self;
         // Linux keeps 15 bytes of a program's name.
         let script = format!(
             "for p in /proc/[0-9]*; do \

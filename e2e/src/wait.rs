@@ -10,12 +10,12 @@ use anyhow::Result;
 use crate::time_limit;
 
 /// Timeout of a wait that has a benchmark limit.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const MEASURED_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Between two questions lies four times what one took, within these bounds. Most start a `kubectl`: asked without rest by four tests, they
 /// took 40% of two cores from the cluster.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_millis(750);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(750);
 
 /// Asks until the answer is `Some`, and gives it with the time that it took. A failing question counts as "not yet".
 ///
@@ -24,23 +24,23 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(750);
 ///
 /// # Panics
 /// When the time is up, with what was awaited and the last failure. A panic, because it makes the test's namespace print what is in it.
-pub fn until<T>(what: &str, limit: Duration, mut question: impl FnMut() -> Result<Option<T>>) -> Result<(T, Duration)> {
+pub fn until<T>(description: &str, timeout: Duration, mut check: impl FnMut() -> Result<Option<T>>) -> Result<(T, Duration)> {
     let start = Instant::now();
-    let mut last = None;
+    let mut last_error = None;
     loop {
-        let asked = Instant::now();
-        match question() {
-            Ok(Some(answer)) => return Ok((answer, start.elapsed())),
+        let attempt_start = Instant::now();
+        match check() {
+            Ok(Some(value)) => return Ok((value, start.elapsed())),
             Ok(None) => {}
-            Err(error) => last = Some(error),
+            Err(error) => last_error = Some(error),
         }
-        if start.elapsed() > limit {
-            match last {
-                Some(error) => panic!("{what}: not within {limit:?}; the last attempt failed: {error:#}"),
-                None => panic!("{what}: not within {limit:?}"),
+        if start.elapsed() > timeout {
+            match last_error {
+                Some(error) => panic!("{description}: not within {timeout:?}; the last attempt failed: {error:#}"),
+                None => panic!("{description}: not within {timeout:?}"),
             }
         }
-        thread::sleep((asked.elapsed() * 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+        thread::sleep((attempt_start.elapsed() * 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
     }
 }
 
@@ -48,24 +48,24 @@ pub fn until<T>(what: &str, limit: Duration, mut question: impl FnMut() -> Resul
 ///
 /// # Errors
 /// As [`until`].
-pub fn until_true(what: &str, limit: Duration, mut question: impl FnMut() -> Result<bool>) -> Result<Duration> {
-    Ok(until(what, limit, || Ok(question()?.then_some(())))?.1)
+pub fn until_true(description: &str, timeout: Duration, mut check: impl FnMut() -> Result<bool>) -> Result<Duration> {
+    Ok(until(description, timeout, || Ok(check()?.then_some(())))?.1)
 }
 
 /// Like [`until`], but only a benchmark run enforces `limit`. A test waits for two minutes, or for `limit` if that is longer.
 ///
 /// # Errors
 /// As [`until`].
-pub fn measured<T>(what: &str, limit: Duration, question: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let (answer, took) = until(what, limit.max(TIMEOUT), question)?;
-    time_limit::check(what, took, limit);
-    Ok(answer)
+pub fn measured<T>(description: &str, limit: Duration, check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let (value, took) = until(description, limit.max(MEASURED_TIMEOUT), check)?;
+    time_limit::check(description, took, limit);
+    Ok(value)
 }
 
 /// [`measured`] for a condition.
 ///
 /// # Errors
 /// As [`until`].
-pub fn measured_true(what: &str, limit: Duration, mut question: impl FnMut() -> Result<bool>) -> Result<()> {
-    measured(what, limit, || Ok(question()?.then_some(())))
+pub fn measured_true(description: &str, limit: Duration, mut check: impl FnMut() -> Result<bool>) -> Result<()> {
+    measured(description, limit, || Ok(check()?.then_some(())))
 }

@@ -4,13 +4,13 @@
 use anyhow::Result;
 use kvfleet_e2e::{
     kubectl,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 use serde_json::json;
 
 /// Keeps every address for an hour, so that a member that waited for its peer's name to change would never reach it in this test.
-const CACHING: &str = ".:53 {
+const CACHING_COREFILE: &str = ".:53 {
     errors
     health
     ready
@@ -22,27 +22,27 @@ const CACHING: &str = ".:53 {
 }
 ";
 
-fn system(arguments: &[&str]) -> Result<String> {
+fn kube_system(arguments: &[&str]) -> Result<String> {
     kubectl::run(&[&["--namespace", "kube-system"], arguments].concat())
 }
 
 /// Runs `replicas` new CoreDNS pods with this configuration.
 fn configure_dns(corefile: &str, replicas: &str) -> Result<()> {
     let patch = json!({"data": {"Corefile": corefile}}).to_string();
-    system(&["patch", "configmap", "coredns", "--type=merge", "--patch", &patch])?;
-    system(&["scale", "deployment/coredns", "--replicas", replicas])?;
-    system(&["delete", "pod", "--selector=k8s-app=kube-dns", "--timeout=120s"])?;
-    system(&["rollout", "status", "deployment/coredns", "--timeout=120s"]).map(drop)
+    kube_system(&["patch", "configmap", "coredns", "--type=merge", "--patch", &patch])?;
+    kube_system(&["scale", "deployment/coredns", "--replicas", replicas])?;
+    kube_system(&["delete", "pod", "--selector=k8s-app=kube-dns", "--timeout=120s"])?;
+    kube_system(&["rollout", "status", "deployment/coredns", "--timeout=120s"]).map(drop)
 }
 
 fn replace_a_follower() -> Result<()> {
     let namespace = Namespace::new("dns-cache")?;
-    let (probe, acme) = probe::store(&namespace, "cached", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "cached", 3, "")?;
     let primary = namespace.primary("cached")?;
     let follower = namespace.voters("cached")?.into_keys().find(|pod| *pod != primary).unwrap();
     let old_address = namespace.pod_field(&follower, ".status.podIP")?;
     namespace.kubectl(&["delete", "pod", &follower])?;
-    wait::until_true("the pod has another address", PATIENCE, || {
+    wait::until_true("the pod has another address", TIMEOUT, || {
         let address = namespace.pod_field(&follower, ".status.podIP").unwrap_or_default();
         Ok(!address.is_empty() && address != old_address)
     })?;
@@ -54,10 +54,10 @@ fn replace_a_follower() -> Result<()> {
 
 #[test]
 fn a_replaced_pod_rejoins_while_its_old_address_is_cached() -> Result<()> {
-    let corefile = system(&["get", "configmap", "coredns", "--output=jsonpath={.data.Corefile}"])?;
-    let replicas = system(&["get", "deployment", "coredns", "--output=jsonpath={.spec.replicas}"])?;
+    let corefile = kube_system(&["get", "configmap", "coredns", "--output=jsonpath={.data.Corefile}"])?;
+    let replicas = kube_system(&["get", "deployment", "coredns", "--output=jsonpath={.spec.replicas}"])?;
     // One pod, so that there is one cache.
-    let outcome = std::panic::catch_unwind(|| configure_dns(CACHING, "1").and_then(|()| replace_a_follower()));
+    let outcome = std::panic::catch_unwind(|| configure_dns(CACHING_COREFILE, "1").and_then(|()| replace_a_follower()));
     configure_dns(&corefile, &replicas)?;
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
     kubectl, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{Credentials, Probe, UNTIL_ENDED},
     wait,
 };
@@ -28,7 +28,7 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let workers = kubectl::run(&["get", "nodes", WORKERS, "-o", "name"])?;
     ensure!(workers.lines().count() == 3, "three workers are needed: run `make test-nodes`");
     let namespace = Namespace::new("nodes")?;
-    let probe = gather_on_the_control_plane(&namespace)?;
+    let probe = move_pods_to_control_plane(&namespace)?;
     namespace.apply(&manifest::store("spread", 3, ""))?;
     namespace.ready(CLUSTER)?;
     namespace.ready("tenant/acme")?;
@@ -41,25 +41,25 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     load.end();
     let report = load.report()?;
     println!("a node drained under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
 
     // What is written at full speed during a replacement takes minutes to read back.
     namespace.set_rate("acme", 200)?;
     let mut load = probe.load(&acme, "loss", 4, UNTIL_ENDED)?;
-    lose(&namespace)?;
+    lose_node(&namespace)?;
     load.end();
     namespace.set_rate("acme", 1_000_000)?;
     let report = load.report()?;
     println!("a node lost under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     Ok(())
 }
 
 /// Leaves the workers empty, and the control plane closed to members.
-fn gather_on_the_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
+fn move_pods_to_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
     kubectl::run(&["taint", "nodes", CONTROL_PLANE, &format!("{TAINT}-")])?;
-    let everything = ["--force", "--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
-    kubectl::run(&[&["drain", WORKERS, "--grace-period=3", "--timeout=90s"][..], &everything].concat())?;
+    let flags = ["--force", "--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
+    kubectl::run(&[&["drain", WORKERS, "--grace-period=3", "--timeout=90s"][..], &flags].concat())?;
     let probe = Probe::start(namespace)?;
     for system in ["kube-system", "local-path-storage", "kvfleet-system"] {
         kubectl::run(&["--namespace", system, "rollout", "status", "deployment", "--timeout=90s"])?;
@@ -85,11 +85,11 @@ fn drain(namespace: &Namespace) -> Result<()> {
 
     let members = "--pod-selector=app.kubernetes.io/name=kvnode";
     kubectl::run(&["drain", &node, members, "--delete-emptydir-data", "--timeout=60s"])?;
-    namespace.told(CLUSTER, "Degraded", "MemberMissing", PATIENCE)?;
-    let refused = kubectl::run(&["drain", &second_node, members, "--delete-emptydir-data", "--timeout=3s"]);
+    namespace.await_reason(CLUSTER, "Degraded", "MemberMissing", TIMEOUT)?;
+    let blocked = kubectl::run(&["drain", &second_node, members, "--delete-emptydir-data", "--timeout=3s"]);
     assert!(
-        refused.as_ref().is_err_and(|error| error.to_string().contains("disruption budget")),
-        "{refused:?}"
+        blocked.as_ref().is_err_and(|error| error.to_string().contains("disruption budget")),
+        "{blocked:?}"
     );
 
     kubectl::run(&["uncordon", WORKERS])?;
@@ -99,7 +99,7 @@ fn drain(namespace: &Namespace) -> Result<()> {
 }
 
 /// The primary's machine dies, and its Node is deleted, as a cloud's controller would do it.
-fn lose(namespace: &Namespace) -> Result<()> {
+fn lose_node(namespace: &Namespace) -> Result<()> {
     let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
     let node = namespace.pod_field(&primary, ".spec.nodeName")?;
     let engine = std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: run `make test-nodes`")?;
@@ -110,26 +110,26 @@ fn lose(namespace: &Namespace) -> Result<()> {
         "{engine} stop {node}: {}",
         String::from_utf8_lossy(&stopped.stderr)
     );
-    let begun = Instant::now();
+    let start = Instant::now();
     kubectl::run(&["delete", "node", &node])?;
     namespace.await_condition(CLUSTER, "Degraded", "True")?;
-    wait::until_true("the pod is removed", PATIENCE, || {
+    wait::until_true("the pod is removed", TIMEOUT, || {
         Ok(namespace.pod_field(&primary, ".spec.nodeName")? != node)
     })?;
-    let removed = begun.elapsed();
-    let (after, _) = wait::until("a new member votes", PATIENCE, || {
+    let removed = start.elapsed();
+    let (after, _) = wait::until("a new member votes", TIMEOUT, || {
         let voters = namespace.voters("spread")?;
         let is_new = voters.get(&primary).is_some_and(|id| before.get(&primary) != Some(id));
         Ok((is_new && namespace.condition(CLUSTER, "Ready", "True")?).then_some(voters))
     })?;
     println!(
         "node lost: its pod was removed after {removed:.1?}, full redundancy after {:.1?}",
-        begun.elapsed()
+        start.elapsed()
     );
-    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=NodeGone"])?;
+    let events = namespace.kubectl(&["get", "events", "--field-selector=reason=NodeGone"])?;
     assert!(
-        told.contains(&primary),
-        "the operator has waited for Kubernetes to remove the pod: {told}"
+        events.contains(&primary),
+        "the operator has waited for Kubernetes to remove the pod: {events}"
     );
     for (pod, id) in before.iter().filter(|(pod, _)| **pod != primary) {
         assert_eq!(after.get(pod), Some(id), "{pod} is who it was");

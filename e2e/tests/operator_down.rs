@@ -9,9 +9,9 @@ use kvfleet_e2e::{kubectl, namespace::Namespace, probe, wait};
 const OPERATOR: &str = "deployment/kvfleet";
 
 /// Puts the operator back, also when the test fails.
-struct OperatorReturns;
+struct RestoreOperator;
 
-impl Drop for OperatorReturns {
+impl Drop for RestoreOperator {
     fn drop(&mut self) {
         let scaled = kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=2"]);
         let ready = kubectl::run(&["--namespace", "kvfleet-system", "rollout", "status", OPERATOR, "--timeout=60s"]);
@@ -25,21 +25,21 @@ impl Drop for OperatorReturns {
 #[test]
 fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;
-    let (probe, acme) = probe::store(&namespace, "alone", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "alone", 3, "")?;
     let primary = namespace.primary("alone")?;
     {
-        let _returns = OperatorReturns;
+        let _restore = RestoreOperator;
         kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=0"])?;
-        let its_pods = ["pods", "-l", "app.kubernetes.io/name=kvfleet-operator"];
-        let gone = ["--namespace", "kvfleet-system", "wait", "--for=delete", "--timeout=60s"];
-        kubectl::run(&[&gone[..], &its_pods].concat())?;
+        let operator_pods = ["pods", "-l", "app.kubernetes.io/name=kvfleet-operator"];
+        let wait_deleted = ["--namespace", "kvfleet-system", "wait", "--for=delete", "--timeout=60s"];
+        kubectl::run(&[&wait_deleted[..], &operator_pods].concat())?;
         let mut load = probe.load(&acme, "alone", 8, probe::UNTIL_ENDED)?;
         // Returns when the primary has exited.
         namespace.kubectl(&["delete", "pod", &primary])?;
         load.end();
         let report = load.report()?;
         println!("without an operator: {report:?}");
-        report.assert_sound();
+        report.assert_consistent();
         assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
         assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "x");
     }

@@ -13,19 +13,20 @@ use anyhow::Result;
 use kvfleet_client::admin::{AdminClient, AdminTls, Error, Fence};
 use kvfleet_e2e::{
     chart::NAMESPACE,
-    forward::Forward,
     manifest,
-    namespace::{Namespace, PATIENCE},
-    operator, time_limit, wait,
+    namespace::{Namespace, TIMEOUT},
+    operator,
+    port_forward::PortForward,
+    time_limit, wait,
 };
 
 /// Benchmark limit for a standby to take over from a frozen replica.
-const HANDOVER: Duration = Duration::from_secs(15);
+const HANDOVER_LIMIT: Duration = Duration::from_secs(15);
 
 /// Thaws the pod, also when the test fails.
-struct Frozen<'a>(&'a str);
+struct FreezeGuard<'a>(&'a str);
 
-impl Drop for Frozen<'_> {
+impl Drop for FreezeGuard<'_> {
     fn drop(&mut self) {
         if let Err(error) = operator::signal(self.0, "CONT") {
             eprintln!("{} is still frozen: {error:#}", self.0);
@@ -35,41 +36,41 @@ impl Drop for Frozen<'_> {
 
 /// An operator that has not noticed the end of its term.
 #[derive(Debug)]
-struct Deposed {
+struct StaleFence {
     epoch: u64,
-    told: Arc<AtomicU64>,
+    observed: Arc<AtomicU64>,
 }
 
-impl Fence for Deposed {
+impl Fence for StaleFence {
     fn epoch(&self) -> u64 {
         self.epoch
     }
 
     fn time_to_write(&self) -> Option<Duration> {
-        Some(PATIENCE)
+        Some(TIMEOUT)
     }
 
     fn observe(&self, epoch: u64) {
-        self.told.store(epoch, Ordering::Relaxed);
+        self.observed.store(epoch, Ordering::Relaxed);
     }
 }
 
 /// covers row 144
 #[test]
-fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()> {
+fn standby_takes_over_and_the_old_leader_stops_writing() -> Result<()> {
     let namespace = Namespace::new("handover")?;
     namespace.apply(&manifest::store("kv", 3, ""))?;
     namespace.ready("kvcluster/kv")?;
     namespace.ready("tenant/acme")?;
     let first = operator::active()?;
     let (_, first_epoch) = write_with_epoch(&namespace, "kv-s0-0", 0)?;
-    let stood_by = || Ok::<_, anyhow::Error>(operator::kubectl(&["logs", &first])?.matches("standing by").count());
-    let stood_by_before = stood_by()?;
+    let standby_count = || Ok::<_, anyhow::Error>(operator::kubectl(&["logs", &first])?.matches("standing by").count());
+    let count_before = standby_count()?;
 
     operator::signal(&first, "STOP")?;
-    let frozen = Frozen(&first);
-    let took = succession(&first)?;
-    time_limit::check("handover from a frozen operator", took, HANDOVER);
+    let frozen = FreezeGuard(&first);
+    let took = await_new_holder(&first)?;
+    time_limit::check("handover from a frozen operator", took, HANDOVER_LIMIT);
     let written = operator::writes(&namespace.name, Some(&first))?;
     assert!(!written.is_empty(), "the audit log does not tell the replicas apart");
     // Work for the frozen one, which finds these events in its watches when it wakes.
@@ -80,7 +81,7 @@ fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()>
     }
     drop(frozen);
     // A process that had been restarted would have begun another log.
-    wait::until_true("the thawed operator stands by", PATIENCE, || Ok(stood_by()? > stood_by_before))?;
+    wait::until_true("the thawed operator stands by", TIMEOUT, || Ok(standby_count()? > count_before))?;
     assert!(operator::kubectl(&["logs", &first])?.contains("no longer active"));
     assert_eq!(operator::writes(&namespace.name, Some(&first))?, written);
 
@@ -93,13 +94,13 @@ fn a_standby_takes_over_and_the_replica_before_it_writes_no_more() -> Result<()>
     // Whichever is sooner goes on: the restarted container, or the standby.
     operator::signal(&operator::active()?, "KILL")?;
     let took = edit(&namespace, 1_003)?;
-    time_limit::check("an edit after the operator was killed", took, HANDOVER * 2);
+    time_limit::check("an edit after the operator was killed", took, HANDOVER_LIMIT * 2);
 
     let last = operator::active()?;
     let version = operator::kubectl(&["get", "lease", "kvfleet", "-o", "jsonpath={.metadata.resourceVersion}"])?;
     operator::kubectl(&["delete", "pod", &last, "--wait=false"])?;
-    let took = succession(&last)?;
-    time_limit::check("handover from a deleted operator", took, HANDOVER / 2);
+    let took = await_new_holder(&last)?;
+    time_limit::check("handover from a deleted operator", took, HANDOVER_LIMIT / 2);
     let holders = lease_holders_since(&version)?;
     assert!(holders.iter().any(String::is_empty), "the lease was not released: {holders:?}");
     edit(&namespace, 1_004).map(drop)
@@ -118,8 +119,8 @@ fn lease_holders_since(version: &str) -> Result<Vec<String>> {
     Ok(holders)
 }
 
-fn succession(before: &str) -> Result<Duration> {
-    wait::until_true("another replica holds the lease", PATIENCE, || Ok(operator::active()? != before))
+fn await_new_holder(before: &str) -> Result<Duration> {
+    wait::until_true("another replica holds the lease", TIMEOUT, || Ok(operator::active()? != before))
 }
 
 /// How long an edit takes to be in force on every member.
@@ -132,20 +133,23 @@ fn edit(namespace: &Namespace, keys: u32) -> Result<Duration> {
 fn write_with_epoch(namespace: &Namespace, pod: &str, epoch: u64) -> Result<(bool, u64)> {
     let secret = namespace.secret("kv-operator-tls")?;
     let [ca_pem, cert_pem, key_pem] = ["ca.crt", "tls.crt", "tls.key"].map(|key| secret[key].clone().into_bytes());
-    let told = Arc::new(AtomicU64::new(0));
+    let observed = Arc::new(AtomicU64::new(0));
     let client = AdminClient::new(
         &AdminTls { ca_pem, cert_pem, key_pem },
         &namespace.field("kvcluster/kv", ".status.clusterId")?,
     )?;
-    let client = client.fenced(Deposed { epoch, told: told.clone() });
-    let forward = Forward::port(namespace, &format!("pod/{pod}"), 9443)?;
+    let client = client.with_fence(StaleFence {
+        epoch,
+        observed: observed.clone(),
+    });
+    let forward = PortForward::port(namespace, &format!("pod/{pod}"), 9443)?;
     let (address, runtime) = (forward.address.parse()?, tokio::runtime::Runtime::new()?);
-    let (is_fenced, _) = wait::until("the member answers", PATIENCE, || {
+    let (is_fenced, _) = wait::until("the member answers", TIMEOUT, || {
         match runtime.block_on(client.release(address)).unwrap_err() {
             Error::Fenced => Ok(Some(true)),
             Error::Refused(_) => Ok(Some(false)),
             other => Err(other.into()),
         }
     })?;
-    Ok((is_fenced, told.load(Ordering::Relaxed)))
+    Ok((is_fenced, observed.load(Ordering::Relaxed)))
 }

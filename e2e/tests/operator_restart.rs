@@ -8,7 +8,7 @@ use anyhow::Result;
 use kvfleet_e2e::{kubectl, manifest, namespace::Namespace, wait};
 
 #[test]
-fn every_cluster_and_tenant_is_looked_at_after_a_restart() -> Result<()> {
+fn every_cluster_and_tenant_is_reconciled_after_a_restart() -> Result<()> {
     let namespace = Namespace::new("restart")?;
     let clusters = ["one", "two", "three"];
     for cluster in clusters {

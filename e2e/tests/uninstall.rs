@@ -26,13 +26,13 @@ fn make(target: &str) -> Result<()> {
 #[test]
 fn uninstalling_the_operator_leaves_data_alone() -> Result<()> {
     let namespace = Namespace::new("uninstall")?;
-    let (probe, acme) = probe::store(&namespace, "uninstall", 1, "  deletionPolicy: Delete")?;
+    let (probe, acme) = probe::deploy(&namespace, "uninstall", 1, "  deletionPolicy: Delete")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
 
     make("uninstall")?;
     let objects = namespace.kubectl(&["get", "kvclusters,tenants,statefulsets,persistentvolumeclaims", "-o", "name"])?;
-    let left = objects.lines().count();
-    assert_eq!(left, 4, "the custom resources and what they made stay: {objects}");
+    let count = objects.lines().count();
+    assert_eq!(count, 4, "the custom resources and what they made stay: {objects}");
     let kept = probe.key(&acme, "GET", "kept", &[])?;
     assert_eq!(kept.body, "x", "the fleet goes on without its operator");
     assert_eq!(probe.key(&acme, "PUT", "new", &["--body", "y"])?.status, 201);

@@ -8,22 +8,22 @@ use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, probe};
 #[test]
 fn roles_in_one_namespace_are_enough() -> Result<()> {
     let (watched, other) = (Namespace::new("watched")?, Namespace::new("unwatched")?);
-    let _restore = chart::Restore;
+    let _restore = chart::RestoreGuard;
     chart::install(&["--set", &format!("watchNamespaces={{{}}}", watched.name)])?;
-    let its_own = "--selector=app.kubernetes.io/name=kvfleet-operator";
+    let selector = "--selector=app.kubernetes.io/name=kvfleet-operator";
     assert_eq!(
-        kubectl::run(&["get", "clusterroles,clusterrolebindings", its_own, "-o", "name"])?,
+        kubectl::run(&["get", "clusterroles,clusterrolebindings", selector, "-o", "name"])?,
         ""
     );
     let account = format!("--as=system:serviceaccount:{}:kvfleet", chart::NAMESPACE);
     for kind in ["secrets", "pods", "kvclusters"] {
         watched.kubectl(&["get", kind, &account])?;
-        let refusal = other.kubectl(&["get", kind, &account]).unwrap_err().to_string();
-        assert!(refusal.contains("Forbidden"), "{refusal}");
+        let error = other.kubectl(&["get", kind, &account]).unwrap_err().to_string();
+        assert!(error.contains("Forbidden"), "{error}");
     }
 
     other.apply(&manifest::cluster("ignored", 1))?;
-    let (probe, acme) = probe::store(&watched, "roles", 3, "")?;
+    let (probe, acme) = probe::deploy(&watched, "roles", 3, "")?;
     assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
     assert_eq!(other.kubectl(&["get", "statefulsets", "-o", "name"])?, "");
     other.kubectl(&["delete", "kvcluster/ignored"])?;

@@ -18,7 +18,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::issuer::{Issuer, IssuerKey, LoadError};
 
 /// Clocks of members may be behind ours.
-pub(crate) const BACKDATED: Duration = Duration::from_secs(3_600);
+pub(crate) const BACKDATE: Duration = Duration::from_secs(3_600);
 
 /// Why a certificate could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -68,10 +68,10 @@ impl Pair {
     #[must_use]
     pub fn belongs_together(&self) -> bool {
         let Ok(key) = IssuerKey::from_pem(&self.key) else { return false };
-        let stated = with_certificate(&self.certificate, |certificate| {
+        let public_key = with_certificate(&self.certificate, |certificate| {
             certificate.public_key().subject_public_key.data.to_vec()
         });
-        stated.is_some_and(|stated| stated == key.der_bytes())
+        public_key.is_some_and(|public_key| public_key == key.der_bytes())
     }
 }
 
@@ -86,9 +86,9 @@ impl Authority {
     ///
     /// # Errors
     /// When the system gives no randomness.
-    pub fn create(cluster: impl fmt::Display, life: Option<Duration>) -> Result<Self, IssueError> {
+    pub fn create(cluster: impl fmt::Display, validity: Option<Duration>) -> Result<Self, IssueError> {
         let key = KeyPair::generate().map_err(IssueError::Sign)?;
-        let mut parameters = parameters(&format!("kvfleet {cluster} CA"), life);
+        let mut parameters = parameters(&format!("kvfleet {cluster} CA"), validity);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let pair = Pair {
@@ -123,19 +123,19 @@ impl Authority {
     ///
     /// # Errors
     /// [`IssueError::Name`] for a host that cannot be named.
-    pub fn issue(&self, identity: impl fmt::Display, hosts: &[String], life: Option<Duration>) -> Result<Pair, IssueError> {
+    pub fn issue(&self, identity: impl fmt::Display, hosts: &[String], validity: Option<Duration>) -> Result<Pair, IssueError> {
         let identity = identity.to_string();
-        let mut parameters = parameters(&identity, life);
-        let bad = |name: &str| {
+        let mut parameters = parameters(&identity, validity);
+        let invalid_name = |name: &str| {
             let name = name.to_owned();
             move |source| IssueError::Name { name, source }
         };
-        let uri = identity.as_str().try_into().map_err(bad(&identity))?;
+        let uri = identity.as_str().try_into().map_err(invalid_name(&identity))?;
         parameters.subject_alt_names.push(SanType::URI(uri));
         for host in hosts {
             parameters.subject_alt_names.push(match host.parse() {
                 Ok(address) => SanType::IpAddress(address),
-                Err(_) => SanType::DnsName(host.as_str().try_into().map_err(bad(host))?),
+                Err(_) => SanType::DnsName(host.as_str().try_into().map_err(invalid_name(host))?),
             });
         }
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -155,15 +155,15 @@ pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<
     Some(read(&certificate))
 }
 
-fn parameters(common_name: &str, life: Option<Duration>) -> CertificateParams {
+fn parameters(common_name: &str, validity: Option<Duration>) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     let mut name = DistinguishedName::new();
     name.push(DnType::CommonName, common_name);
     parameters.distinguished_name = name;
-    if let Some(life) = life {
+    if let Some(validity) = validity {
         let now = SystemTime::now();
-        parameters.not_before = (now - BACKDATED).into();
-        parameters.not_after = (now + life).into();
+        parameters.not_before = (now - BACKDATE).into();
+        parameters.not_after = (now + validity).into();
     }
     parameters
 }
@@ -174,18 +174,18 @@ mod tests {
     use super::*;
     use crate::{Certificate, Role};
 
-    const LIFE: Option<Duration> = Some(Duration::from_secs(86_400 * 90));
+    const VALIDITY: Option<Duration> = Some(Duration::from_secs(86_400 * 90));
 
     fn authority() -> Authority {
-        Authority::create("id", LIFE).unwrap()
+        Authority::create("id", VALIDITY).unwrap()
     }
 
     #[test]
-    fn an_authority_signs_the_same_after_it_was_stored() {
+    fn an_authority_signs_the_same_after_reload() {
         let created = authority();
         let loaded = Authority::load(created.pair().clone()).unwrap();
         let identity = Role::Operator.identity("id");
-        let leaf = loaded.issue(&identity, &[], LIFE).unwrap();
+        let leaf = loaded.issue(&identity, &[], VALIDITY).unwrap();
         let other = authority();
         let read = |pair: &Pair| Certificate::all_in(&pair.certificate).next().unwrap();
         assert!(read(&leaf).is_signed_by(&read(created.pair())));
@@ -197,16 +197,16 @@ mod tests {
         assert!(Authority::load(mixed).is_err());
         assert!(leaf.belongs_together());
         for key in ["x", other.pair().key.as_str()] {
-            let spoilt = Pair {
+            let mismatched = Pair {
                 certificate: leaf.certificate.clone(),
                 key: key.to_owned(),
             };
-            assert!(!spoilt.belongs_together(), "{key}");
+            assert!(!mismatched.belongs_together(), "{key}");
         }
     }
 
     #[test]
-    fn a_host_that_cannot_be_named_is_told() {
+    fn invalid_host_is_named_in_error() {
         let error = authority().issue("kvfleet://id/member", &["ü".to_owned()], None).err().unwrap();
         assert!(error.to_string().starts_with("`ü` cannot be a name"), "{error}");
     }

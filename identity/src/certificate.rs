@@ -12,8 +12,8 @@ use rustls::{
 };
 
 use crate::{
-    authority::{BACKDATED, with_certificate},
-    name::name_in,
+    authority::{BACKDATE, with_certificate},
+    name::identity_name,
 };
 
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
@@ -38,12 +38,12 @@ impl Certificate {
         text.split_inclusive(END).filter_map(|block| {
             let pem = format!("{}\n", block.get(block.rfind(BEGIN)?..)?);
             with_certificate(&pem, |parsed| {
-                let is_ours = parsed.issuer().to_string().starts_with("CN=kvfleet ");
-                let backdated = if is_ours { BACKDATED.as_secs() } else { 0 };
+                let is_own_ca = parsed.issuer().to_string().starts_with("CN=kvfleet ");
+                let backdate = if is_own_ca { BACKDATE.as_secs() } else { 0 };
                 Certificate {
-                    issued: parsed.validity().not_before.timestamp().saturating_add_unsigned(backdated),
+                    issued: parsed.validity().not_before.timestamp().saturating_add_unsigned(backdate),
                     expires: parsed.validity().not_after.timestamp(),
-                    identity: name_in(parsed).ok(),
+                    identity: identity_name(parsed).ok(),
                     pem: pem.clone(),
                 }
             })

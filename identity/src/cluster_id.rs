@@ -34,7 +34,7 @@ impl FromStr for ClusterId {
     type Err = ClusterIdError;
 
     fn from_str(text: &str) -> Result<Self, ClusterIdError> {
-        let hyphenated = text.len() == 36 && HYPHENS.iter().all(|at| text.as_bytes().get(*at) == Some(&b'-'));
+        let hyphenated = text.len() == 36 && HYPHENS.iter().all(|index| text.as_bytes().get(*index) == Some(&b'-'));
         let digits = text.replace('-', "");
         match u128::from_str_radix(&digits, 16) {
             // A sign would be taken for a digit.
@@ -46,9 +46,9 @@ impl FromStr for ClusterId {
 
 impl fmt::Display for ClusterId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, byte) in self.0.iter().enumerate() {
+        for (index, byte) in self.0.iter().enumerate() {
             // After bytes 4, 6, 8 and 10 a UUID has a hyphen.
-            if matches!(at, 4 | 6 | 8 | 10) {
+            if matches!(index, 4 | 6 | 8 | 10) {
                 formatter.write_str("-")?;
             }
             write!(formatter, "{byte:02x}")?;
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_uuid_is_read_and_written_alike() {
+    fn uuid_round_trips() {
         let text = "7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11";
         let id: ClusterId = text.parse().unwrap();
         assert_eq!(id.to_string(), text);
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused_by_name() {
+    fn malformed_id_is_rejected_and_quoted() {
         for text in [
             "",
             "7b0c3f0e52a54d6e9b1c0d9a4c2e8f11",

@@ -83,7 +83,7 @@ mod tests {
     use crate::{Certificate, Pair};
 
     #[test]
-    fn a_ca_passes_only_if_its_name_constraints_allow_the_hosts() {
+    fn ca_passes_only_if_name_constraints_allow_hosts() {
         let hosts = ["*.prod-peers.storage.svc".to_owned()];
         let subtree = |name: &str| vec![GeneralSubtree::DnsName(name.to_owned())];
         for (permitted_subtrees, excluded_subtrees, works) in [

@@ -71,7 +71,7 @@ impl Identity {
     /// # Errors
     /// [`IdentityError`] when it states none, or more than one.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
-        name_of(certificate)?.parse()
+        name_from_der(certificate)?.parse()
     }
 }
 
@@ -79,14 +79,14 @@ fn unreadable(error: impl fmt::Display) -> IdentityError {
     IdentityError::Unreadable { reason: error.to_string() }
 }
 
-/// As [`name_in`].
-pub(crate) fn name_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
+/// As [`identity_name`].
+pub(crate) fn name_from_der(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
     let (_, certificate) = X509Certificate::from_der(certificate).map_err(unreadable)?;
-    name_in(&certificate)
+    identity_name(&certificate)
 }
 
 /// The one name of ours in a certificate, as it is written there.
-pub(crate) fn name_in(certificate: &X509Certificate<'_>) -> Result<String, IdentityError> {
+pub(crate) fn identity_name(certificate: &X509Certificate<'_>) -> Result<String, IdentityError> {
     let names = certificate.subject_alternative_name().map_err(unreadable)?;
     let uris: Vec<&str> = names
         .iter()
@@ -106,15 +106,18 @@ impl FromStr for Identity {
     type Err = IdentityError;
 
     fn from_str(name: &str) -> Result<Self, IdentityError> {
-        let bad = || IdentityError::BadName { name: name.to_owned() };
-        let (cluster, role) = name.strip_prefix(SCHEME).and_then(|rest| rest.split_once('/')).ok_or_else(bad)?;
+        let invalid = || IdentityError::BadName { name: name.to_owned() };
+        let (cluster, role) = name
+            .strip_prefix(SCHEME)
+            .and_then(|rest| rest.split_once('/'))
+            .ok_or_else(invalid)?;
         let role = match role {
             "member" => Role::Member,
             "operator" => Role::Operator,
-            _ => return Err(bad()),
+            _ => return Err(invalid()),
         };
         Ok(Identity {
-            cluster: cluster.parse().map_err(|_| bad())?,
+            cluster: cluster.parse().map_err(|_| invalid())?,
             role,
         })
     }
@@ -132,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_two_forms_are_names() {
+    fn only_member_and_operator_uris_parse() {
         let name = "kvfleet://7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11/member";
         let identity: Identity = name.parse().unwrap();
         assert_eq!(identity.role, Role::Member);

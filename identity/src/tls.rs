@@ -128,41 +128,41 @@ mod tests {
     }
 
     /// Whether a caller and a port that takes members of cluster `one` accept each other.
-    fn meet(caller: &TlsMaterial, port: &TlsMaterial) -> Result<(), rustls::Error> {
-        handshake(caller.client("one").unwrap(), port.server("one", &[Role::Member]).unwrap())
+    fn connect(caller: &TlsMaterial, server: &TlsMaterial) -> Result<(), rustls::Error> {
+        handshake(caller.client("one").unwrap(), server.server("one", &[Role::Member]).unwrap())
     }
 
     #[test]
     fn only_the_right_role_of_the_same_cluster_is_accepted() {
         let authority = Authority::create("one", None).unwrap();
         let member = material(&authority, MEMBER);
-        meet(&member, &member).unwrap();
+        connect(&member, &member).unwrap();
         for name in ["kvfleet://two/member", "kvfleet://one/operator"] {
             let other = material(&authority, name);
-            for refused in [meet(&other, &member), meet(&member, &other)] {
-                let error = refused.unwrap_err().to_string();
-                let said = format!("the certificate is {name}, and this connection takes {MEMBER}");
-                assert!(error.contains(&said), "{error}");
+            for result in [connect(&other, &member), connect(&member, &other)] {
+                let error = result.unwrap_err().to_string();
+                let expected = format!("the certificate is {name}, and this connection takes {MEMBER}");
+                assert!(error.contains(&expected), "{error}");
             }
         }
-        let namesake = material(&Authority::create("one", None).unwrap(), MEMBER);
-        assert!(meet(&namesake, &member).is_err() && meet(&member, &namesake).is_err());
+        let same_name_ca = material(&Authority::create("one", None).unwrap(), MEMBER);
+        assert!(connect(&same_name_ca, &member).is_err() && connect(&member, &same_name_ca).is_err());
     }
 
     #[test]
-    fn a_bundle_accepts_both_authorities_of_one_name() {
+    fn bundle_trusts_two_cas_with_same_name() {
         let authorities = [(); 2].map(|()| Authority::create("one", None).unwrap());
         let bundle: String = authorities.iter().map(|authority| authority.pair().certificate.as_str()).collect();
         let [old, new] = authorities.map(|authority| {
             let own = authority.issue(MEMBER, &[], None).unwrap();
             TlsMaterial::from_pem(bundle.as_bytes(), own.certificate.as_bytes(), own.key.as_bytes()).unwrap()
         });
-        meet(&old, &new).unwrap();
-        meet(&new, &old).unwrap();
+        connect(&old, &new).unwrap();
+        connect(&new, &old).unwrap();
     }
 
     #[test]
-    fn a_text_that_cannot_be_used_is_named() {
+    fn error_names_the_invalid_file() {
         let authority = Authority::create("one", None).unwrap();
         let [one, other] = [(); 2].map(|()| authority.issue(MEMBER, &[], None).unwrap());
         let trusted = authority.pair().certificate.as_bytes();

@@ -39,12 +39,12 @@ pub enum SignerError {
 /// A key that signs tokens.
 pub struct Signer {
     pair: Ed25519KeyPair,
-    published: Jwk,
+    jwk: Jwk,
 }
 
 impl std::fmt::Debug for Signer {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let kid = &self.published.kid;
+        let kid = &self.jwk.kid;
         formatter.debug_struct("Signer").field("kid", kid).finish_non_exhaustive()
     }
 }
@@ -74,20 +74,20 @@ impl Signer {
         let x = URL_SAFE_NO_PAD.encode(pair.public_key().as_ref());
         // The key's name is its thumbprint. RFC 7638: the required members only, in the order of their names, without white space.
         let canonical = format!(r#"{{"crv":"Ed25519","kty":"OKP","x":"{x}"}}"#);
-        let published = Jwk {
+        let jwk = Jwk {
             kty: "OKP".to_owned(),
             crv: "Ed25519".to_owned(),
             kid: URL_SAFE_NO_PAD.encode(digest(&SHA256, canonical.as_bytes())),
             x,
         };
-        Ok(Signer { pair, published })
+        Ok(Signer { pair, jwk })
     }
 
     /// The public key alone in a set, as members find it in `jwks.json`.
     #[must_use]
     pub fn published(&self) -> JwkSet {
         JwkSet {
-            keys: vec![self.published.clone()],
+            keys: vec![self.jwk.clone()],
         }
     }
 
@@ -97,7 +97,7 @@ impl Signer {
         let header = Header {
             alg: "EdDSA".to_owned(),
             typ: "JWT".to_owned(),
-            kid: self.published.kid.clone(),
+            kid: self.jwk.kid.clone(),
         };
         let header = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&header).expect("three texts serialise"));
         let claims = URL_SAFE_NO_PAD.encode(serde_json::to_vec(claims).expect("texts and numbers serialise"));
@@ -130,7 +130,7 @@ pub struct KeySet(Vec<(String, UnparsedPublicKey<Vec<u8>>)>);
 /// The members of the header that decide. Others (`typ`) say nothing that matters; `crit` names extensions that must be understood
 /// (RFC 7515, 4.1.11), and we know none.
 #[derive(Deserialize)]
-struct Head {
+struct TokenHeader {
     alg: String,
     kid: String,
     crit: Option<IgnoredAny>,
@@ -160,20 +160,20 @@ impl KeySet {
     /// # Errors
     /// What is wrong with the token, as a sentence about it.
     pub fn verify<T: DeserializeOwned>(&self, token: &str) -> Result<T, &'static str> {
-        const SHAPE: &str = "it is no signed JWT";
-        let (signed, signature) = token.rsplit_once('.').ok_or(SHAPE)?;
-        let (head, claims) = signed.split_once('.').ok_or(SHAPE)?;
-        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| SHAPE);
+        const MALFORMED: &str = "it is no signed JWT";
+        let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
+        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| MALFORMED);
 
-        let head: Head = serde_json::from_slice(&decode(head)?).map_err(|_| "its header lacks alg or kid")?;
-        if head.alg != "EdDSA" {
+        let header: TokenHeader = serde_json::from_slice(&decode(header)?).map_err(|_| "its header lacks alg or kid")?;
+        if header.alg != "EdDSA" {
             return Err("it must be signed with EdDSA");
         }
-        if head.crit.is_some() {
+        if header.crit.is_some() {
             return Err("it demands extensions that are not known here");
         }
         let key = self
-            .get(&head.kid)
+            .get(&header.kid)
             .ok_or("it is signed with a key that this cluster does not know")?;
         key.verify(signed.as_bytes(), &decode(signature)?)
             .map_err(|_| "its signature is wrong")?;
@@ -222,9 +222,9 @@ mod tests {
 
     /// Conditions and log lines are read by people who may not have the key.
     #[test]
-    fn a_key_on_one_line_is_read_and_no_error_shows_one() {
+    fn single_line_key_is_parsed_and_errors_never_quote_it() {
         let flat = KEY.replace('\n', " ");
-        assert_eq!(Signer::from_pem(&flat).unwrap().published, Signer::from_pem(KEY).unwrap().published);
+        assert_eq!(Signer::from_pem(&flat).unwrap().jwk, Signer::from_pem(KEY).unwrap().jwk);
         for broken in [
             flat.replace(END, ""),
             flat.replace(BEGIN, "-----BEGIN KEY-----"),
@@ -232,21 +232,21 @@ mod tests {
             flat.replace("MC4C", "MC4D"),
         ] {
             let error = Signer::from_pem(&broken).unwrap_err();
-            let said = format!("{error} {error:?} {:?}", std::error::Error::source(&error));
-            assert!(!said.contains("BQYDK2Vw") && !said.contains("66, 81, 89"), "{said}");
+            let output = format!("{error} {error:?} {:?}", std::error::Error::source(&error));
+            assert!(!output.contains("BQYDK2Vw") && !output.contains("66, 81, 89"), "{output}");
         }
     }
 
     #[test]
-    fn the_key_has_the_thumbprint_of_the_rfc() {
+    fn key_id_matches_rfc_thumbprint() {
         let signer = Signer::from_pem(KEY).unwrap();
-        assert_eq!(signer.published.x, "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo");
-        assert_eq!(signer.published.kid, "kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k");
+        assert_eq!(signer.jwk.x, "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo");
+        assert_eq!(signer.jwk.kid, "kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k");
     }
 
     /// RFC 8037, A.4: its signature, with our own checks of the header around it.
     #[test]
-    fn the_rfcs_own_signature_verifies() {
+    fn rfc_example_signature_verifies() {
         let keys = key_set(&Signer::from_pem(KEY).unwrap());
         let signed = "eyJhbGciOiJFZERTQSJ9.RXhhbXBsZSBvZiBFZDI1NTE5IHNpZ25pbmc";
         let signature = "hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4iylGjg5BhVsPt9g7sVvpAr_MuM0KAg";
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_verifies_with_the_published_key_and_with_no_other() {
+    fn token_verifies_only_with_signers_key() {
         let [signer, other] = [(); 2].map(|()| Signer::from_pem(&Signer::generate().unwrap()).unwrap());
         let token = signer.sign(&claims());
         assert_eq!(key_set(&signer).verify(&token), Ok(claims()));
@@ -277,14 +277,14 @@ mod tests {
             key_set(&other).verify::<Claims>(&token),
             Err("it is signed with a key that this cluster does not know")
         );
-        let mut namesake = other.published();
-        namesake.keys.iter_mut().for_each(|key| key.kid.clone_from(&signer.published.kid));
-        let namesake = KeySet::from_json(&serde_json::to_vec(&namesake).unwrap()).unwrap();
-        assert_eq!(namesake.verify::<Claims>(&token), Err("its signature is wrong"));
+        let mut same_kid = other.published();
+        same_kid.keys.iter_mut().for_each(|key| key.kid.clone_from(&signer.jwk.kid));
+        let same_kid = KeySet::from_json(&serde_json::to_vec(&same_kid).unwrap()).unwrap();
+        assert_eq!(same_kid.verify::<Claims>(&token), Err("its signature is wrong"));
     }
 
     #[test]
-    fn what_is_no_key_is_refused_with_the_reason() {
+    fn invalid_key_is_rejected_with_reason() {
         for (text, reason) in [
             ("", "is no PEM"),
             ("hello", "is no PEM"),

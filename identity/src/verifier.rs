@@ -17,35 +17,35 @@ use rustls::{
     },
 };
 
-use crate::name::{Identity, IdentityError, name_of};
+use crate::name::{Identity, IdentityError, name_from_der};
 
 /// Why a well-signed certificate is refused.
 #[derive(thiserror::Error)]
-enum Refused {
+enum Rejection {
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error("the certificate is {found}, and this connection takes {}", accepted.join(" or "))]
-    Other { found: String, accepted: Vec<String> },
+    WrongIdentity { found: String, accepted: Vec<String> },
 }
 
 /// rustls shows the reason in this form when it says why a handshake failed.
-impl fmt::Debug for Refused {
+impl fmt::Debug for Rejection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
     }
 }
 
 /// Checks the identity of a certificate whose chain is known to be good.
-fn check(certificate: &CertificateDer<'_>, accepted: &[String]) -> Result<(), Error> {
-    let refused = match name_of(certificate) {
+fn check_identity(certificate: &CertificateDer<'_>, accepted: &[String]) -> Result<(), Error> {
+    let rejection = match name_from_der(certificate) {
         Ok(found) if accepted.iter().any(|name| canonical(name) == canonical(&found)) => return Ok(()),
-        Ok(found) => Refused::Other {
+        Ok(found) => Rejection::WrongIdentity {
             found,
             accepted: accepted.to_vec(),
         },
-        Err(error) => Refused::Identity(error),
+        Err(error) => Rejection::Identity(error),
     };
-    Err(Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(refused)))))
+    Err(Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(rejection)))))
 }
 
 /// The digits of a UUID may be written in either case.
@@ -80,7 +80,7 @@ impl ServerCertVerifier for MemberVerifier {
             now,
             self.provider.signature_verification_algorithms.all,
         )?;
-        check(end_entity, &self.accepted)?;
+        check_identity(end_entity, &self.accepted)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -137,7 +137,7 @@ impl ClientCertVerifier for CallerVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.chain.verify_client_cert(end_entity, intermediates, now)?;
-        check(end_entity, &self.accepted)?;
+        check_identity(end_entity, &self.accepted)?;
         Ok(verified)
     }
 

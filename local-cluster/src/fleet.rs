@@ -5,14 +5,14 @@
 //! `nft` and loop devices, and fails where they are missing. Whatever is made is taken away on drop; the logs stay unless the test says that
 //! it has passed ([`Fleet::finish`]).
 
+mod binary;
+mod cgroup;
+mod cleanup;
 mod clocks;
 mod environment;
 mod membership;
-mod memory;
 mod network;
 mod observe;
-mod program;
-mod sweep;
 mod tool;
 mod volume;
 
@@ -27,22 +27,22 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+pub use binary::Binary;
+pub use cgroup::MemoryCgroup;
 use kvfleet_client::data::Client;
-pub use memory::Memory;
 pub use network::Network;
-pub use observe::{Consistency, Standing};
-pub use program::Program;
+pub use observe::{Consistency, MemberMetrics};
 pub use volume::Volume;
 
-use crate::{group::Group, process::Process, wait};
+use crate::{group::GroupConfig, process::Process, wait};
 
 /// How long a group may take to form, and a member to catch up, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The tenant that every fleet has.
 pub const TENANT: &str = "acme";
 /// For tenants of the file of `--tenants` that are written as fast as it goes.
-pub const UNHURRIED: &str = "rateLimit: {requestsPerSecond: 1000000}";
+pub const HIGH_RATE_LIMIT: &str = "rateLimit: {requestsPerSecond: 1000000}";
 
 /// Where members keep their data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub enum Disks {
 
 /// How a fleet is to be.
 #[derive(Clone, Debug)]
-pub struct Shape {
+pub struct FleetSpec {
     /// How many members.
     pub members: usize,
     /// Their disks.
@@ -63,35 +63,35 @@ pub struct Shape {
     /// Size of each volume with [`Disks::Volumes`], bytes.
     pub volume_bytes: u64,
     /// What they run at first; none: the program under test.
-    pub program: Option<Program>,
+    pub binary: Option<Binary>,
     /// More arguments for every member.
     pub arguments: Vec<String>,
     /// How many files each may open; none: as many as the test itself.
-    pub descriptors: Option<u32>,
+    pub max_open_files: Option<u32>,
     /// How much memory each member may have, bytes; none = all of the machine's.
-    pub memory: Option<u64>,
+    pub memory_limit: Option<u64>,
     /// The fields of [`TENANT`] in the file of `--tenants`, other than its name.
     pub tenant: &'static str,
     /// More tenants than [`TENANT`]: items of the file of `--tenants`.
     pub tenants: String,
     /// Whether the members' clocks can be set ([`Fleet::set_clock`]).
-    pub clocks: bool,
+    pub fake_clocks: bool,
 }
 
-impl Shape {
+impl FleetSpec {
     /// Three members.
     pub fn three(disks: Disks) -> Self {
-        Shape {
+        FleetSpec {
             members: 3,
             disks,
             volume_bytes: 2 << 30,
-            program: None,
+            binary: None,
             arguments: Vec::new(),
-            descriptors: None,
-            memory: None,
-            tenant: UNHURRIED,
+            max_open_files: None,
+            memory_limit: None,
+            tenant: HIGH_RATE_LIMIT,
             tenants: String::new(),
-            clocks: false,
+            fake_clocks: false,
         }
     }
 }
@@ -108,9 +108,9 @@ pub struct Member {
     /// Its own file system.
     volume: Option<Volume>,
     /// The limit of its memory.
-    pub memory: Option<Memory>,
+    pub cgroup: Option<MemoryCgroup>,
     /// What it runs from its next start on.
-    pub program: Program,
+    pub binary: Binary,
     log: PathBuf,
 }
 
@@ -124,8 +124,8 @@ pub struct Fleet {
     /// The token of [`TENANT`].
     pub token: String,
     http: reqwest::Client,
-    group: Group,
-    shape: Shape,
+    group: GroupConfig,
+    spec: FleetSpec,
     directory: PathBuf,
     finished: bool,
 }
@@ -135,61 +135,65 @@ impl Fleet {
     ///
     /// # Errors
     /// When something that it needs is missing, or the group does not form.
-    pub async fn start(shape: Shape) -> Result<Self> {
+    pub async fn start(spec: FleetSpec) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         static SWEPT: Once = Once::new();
-        let folder = std::env::var_os("KVFLEET_FAULTS_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-        SWEPT.call_once(|| sweep::sweep(&folder));
+        let parent = std::env::var_os("KVFLEET_FAULTS_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+        SWEPT.call_once(|| cleanup::remove_orphans(&parent));
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        let fleet_name = format!("{}{:x}-{count}", sweep::PREFIX, std::process::id());
-        let program = shape.program.clone().map_or_else(Program::under_test, Ok)?;
-        let directory = folder.join(&fleet_name);
+        let fleet_name = format!("{}{:x}-{count}", cleanup::PREFIX, std::process::id());
+        let binary = spec.binary.clone().map_or_else(Binary::under_test, Ok)?;
+        let directory = parent.join(&fleet_name);
         std::fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
         let mut fleet = Fleet {
             members: Vec::new(),
-            network: Network::new(&fleet_name, shape.members)?,
+            network: Network::new(&fleet_name, spec.members)?,
             token: String::new(),
             http: observe::client()?,
-            group: Group::new(
-                &program.path,
+            group: GroupConfig::new(
+                &binary.path,
                 &directory,
-                &format!("- name: {TENANT}\n  {}\n{}", shape.tenant, shape.tenants),
+                &format!("- name: {TENANT}\n  {}\n{}", spec.tenant, spec.tenants),
             )?,
-            shape,
+            spec,
             directory,
             finished: false,
         };
-        if fleet.shape.clocks {
-            clocks::prepare(&fleet.directory, fleet.shape.members)?;
+        if fleet.spec.fake_clocks {
+            clocks::prepare(&fleet.directory, fleet.spec.members)?;
         }
-        for number in 0..fleet.shape.members {
-            let name = member_name(number);
-            let group = format!("{fleet_name}-{name}");
-            let own_disk = fleet.shape.disks == Disks::Volumes;
+        for index in 0..fleet.spec.members {
+            let name = member_name(index);
+            let cgroup_name = format!("{fleet_name}-{name}");
+            let own_disk = fleet.spec.disks == Disks::Volumes;
             fleet.members.push(Member {
                 // A volume is mounted there.
                 data: fleet.directory.join(&name).join("data"),
                 log: fleet.directory.join(format!("{name}.log")),
                 volume: own_disk
-                    .then(|| Volume::new(&fleet.directory, &name, fleet.shape.volume_bytes))
+                    .then(|| Volume::new(&fleet.directory, &name, fleet.spec.volume_bytes))
                     .transpose()?,
-                memory: fleet.shape.memory.map(|bytes| Memory::new(&group, bytes)).transpose()?,
+                cgroup: fleet
+                    .spec
+                    .memory_limit
+                    .map(|bytes| MemoryCgroup::new(&cgroup_name, bytes))
+                    .transpose()?,
                 name,
-                program: program.clone(),
+                binary: binary.clone(),
                 process: None,
             });
         }
-        for number in 0..fleet.size() {
-            fleet.start_member(number)?;
+        for index in 0..fleet.size() {
+            fleet.start_member(index)?;
         }
-        fleet.token = fleet.token_of(TENANT).await?;
-        fleet.all_ready().await?;
+        fleet.token = fleet.wait_for_token(TENANT).await?;
+        fleet.wait_all_ready().await?;
         Ok(fleet)
     }
 
-    async fn token_of(&self, tenant: &str) -> Result<String> {
-        let token = wait::until(PATIENCE, async || self.group.token(tenant)).await;
-        token.with_context(|| format!("see {}", self.logs()))
+    async fn wait_for_token(&self, tenant: &str) -> Result<String> {
+        let token = wait::until(TIMEOUT, async || self.group.token(tenant)).await;
+        token.with_context(|| format!("see {}", self.log_dir()))
     }
 
     /// The test has passed: everything goes, the logs too.
@@ -203,7 +207,7 @@ impl Fleet {
     }
 
     /// Where its logs are.
-    pub fn logs(&self) -> String {
+    pub fn log_dir(&self) -> String {
         self.directory.display().to_string()
     }
 
@@ -211,63 +215,63 @@ impl Fleet {
     ///
     /// # Panics
     /// When there is none of that number.
-    pub fn member(&mut self, number: usize) -> &mut Member {
-        self.members.get_mut(number).expect("a member of the fleet")
+    pub fn member(&mut self, index: usize) -> &mut Member {
+        self.members.get_mut(index).expect("a member of the fleet")
     }
 
     /// That no member has ended by itself.
     ///
     /// # Errors
     /// When one has, or was taken down.
-    pub fn all_run(&mut self) -> Result<()> {
-        self.members.iter_mut().try_for_each(Member::runs)
+    pub fn ensure_all_running(&mut self) -> Result<()> {
+        self.members.iter_mut().try_for_each(Member::ensure_running)
     }
 
     /// Starts a member that does not run.
     ///
     /// # Errors
     /// When the program cannot be started.
-    pub fn start_member(&mut self, number: usize) -> Result<()> {
+    pub fn start_member(&mut self, index: usize) -> Result<()> {
         let members = (0..self.size()).map(|other| format!("{}={}:7400", member_name(other), self.network.address(other)));
         let members = members.collect::<Vec<_>>().join(",");
-        let member = self.members.get(number).context("a member of the fleet")?;
+        let member = self.members.get(index).context("a member of the fleet")?;
         ensure!(member.process.is_none(), "member {} runs already", member.name);
-        let mut command = self.command(number, member);
+        let mut command = self.command(index, member);
         command.args(self.group.arguments(&member.name, &member.data, &members));
         if member.volume.is_none() {
             // How full this machine's disk is has no part in it.
             command.arg("--disk-reserve=16Mi");
         }
-        command.args(&self.shape.arguments).args(&member.program.arguments);
+        command.args(&self.spec.arguments).args(&member.binary.arguments);
         let process = Process::start(&mut command, &member.log)?;
-        self.member(number).process = Some(process);
+        self.member(index).process = Some(process);
         Ok(())
     }
 
     /// The address of a member's data port.
-    pub fn data_port(&self, number: usize) -> SocketAddr {
-        (self.network.address(number), 8080).into()
+    pub fn data_port(&self, index: usize) -> SocketAddr {
+        (self.network.address(index), 8080).into()
     }
 
     /// A client with one connection to a member, which gives up after `timeout`.
     ///
     /// # Errors
     /// When it cannot be made.
-    pub fn client(&self, number: usize, timeout: Duration) -> Result<Client> {
-        self.client_with(TENANT, &self.token, number, timeout)
+    pub fn client(&self, index: usize, timeout: Duration) -> Result<Client> {
+        self.client_with(TENANT, &self.token, index, timeout)
     }
 
     /// The same for another tenant of the shape.
     ///
     /// # Errors
     /// When it cannot be made, or the group has not taken the tenant.
-    pub async fn client_of(&self, tenant: &str, number: usize, timeout: Duration) -> Result<Client> {
-        self.client_with(tenant, &self.token_of(tenant).await?, number, timeout)
+    pub async fn tenant_client(&self, tenant: &str, index: usize, timeout: Duration) -> Result<Client> {
+        self.client_with(tenant, &self.wait_for_token(tenant).await?, index, timeout)
     }
 
-    fn client_with(&self, tenant: &str, token: &str, number: usize, timeout: Duration) -> Result<Client> {
-        let http = observe::builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
-        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.data_port(number));
+    fn client_with(&self, tenant: &str, token: &str, index: usize, timeout: Duration) -> Result<Client> {
+        let http = observe::client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
+        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.data_port(index));
         Ok(Client::with_http(&endpoint, token, http)?)
     }
 }
@@ -277,8 +281,8 @@ impl Member {
     ///
     /// # Errors
     /// When it has, or was taken down.
-    pub fn runs(&mut self) -> Result<()> {
-        match self.process()?.ended()? {
+    pub fn ensure_running(&mut self) -> Result<()> {
+        match self.process()?.try_wait()? {
             Some(status) => bail!("member {} ended with {status}", self.name),
             None => Ok(()),
         }
@@ -305,7 +309,7 @@ impl Member {
     /// # Errors
     /// When it does not run.
     pub fn kill(&mut self) -> Result<()> {
-        self.take()?.kill()
+        self.take_process()?.kill()
     }
 
     /// SIGTERM, and waits for its end.
@@ -313,7 +317,7 @@ impl Member {
     /// # Errors
     /// When it does not end, or not with status 0.
     pub fn terminate(&mut self) -> Result<()> {
-        let process = self.take()?;
+        let process = self.take_process()?;
         process.signal("TERM")?;
         let status = process.wait()?;
         ensure!(status.success(), "after SIGTERM member {} ended with {status}", self.name);
@@ -324,12 +328,12 @@ impl Member {
     ///
     /// # Errors
     /// When it does not run.
-    pub fn take(&mut self) -> Result<Process> {
+    pub fn take_process(&mut self) -> Result<Process> {
         self.process.take().with_context(|| format!("member {} does not run", self.name))
     }
 
     /// What it has said since it was first started.
-    pub fn said(&self) -> String {
+    pub fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
@@ -338,12 +342,12 @@ impl Drop for Fleet {
     fn drop(&mut self) {
         if !self.finished {
             for member in &self.members {
-                let said = member.said();
-                let from = said.lines().count().saturating_sub(15);
+                let log = member.read_log();
+                let from = log.lines().count().saturating_sub(15);
                 eprintln!("--- the end of {}", member.log.display());
-                said.lines().skip(from).for_each(|line| eprintln!("{line}"));
+                log.lines().skip(from).for_each(|line| eprintln!("{line}"));
             }
-            eprintln!("--- the logs are in {}", self.logs());
+            eprintln!("--- the logs are in {}", self.log_dir());
         }
         for member in &mut self.members {
             // A process that waits for a frozen file system cannot be killed. This fails when it is not frozen.
@@ -357,6 +361,6 @@ impl Drop for Fleet {
     }
 }
 
-fn member_name(number: usize) -> String {
-    char::from(b'a' + u8::try_from(number).unwrap_or(25)).to_string()
+fn member_name(index: usize) -> String {
+    char::from(b'a' + u8::try_from(index).unwrap_or(25)).to_string()
 }

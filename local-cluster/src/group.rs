@@ -10,24 +10,24 @@ use anyhow::{Context, Result, ensure};
 
 /// A group, whether its members run or not.
 #[derive(Debug)]
-pub struct Group {
+pub struct GroupConfig {
     /// The cluster's id.
     pub id: String,
     directory: PathBuf,
 }
 
-impl Group {
+impl GroupConfig {
     /// Has the program make certificates and keys, and writes down the tenants: items of the file of `--tenants`.
     ///
     /// # Errors
     /// When the program fails, or a file cannot be written.
-    pub fn new(program: &Path, directory: &Path, tenants: &str) -> Result<Self> {
-        let made = Command::new(program).args(["certs", "--out"]).arg(directory.join("certs")).output();
-        let made = made.with_context(|| program.display().to_string())?;
-        ensure!(made.status.success(), "kvnode certs: {}", String::from_utf8_lossy(&made.stderr));
+    pub fn new(binary: &Path, directory: &Path, tenants: &str) -> Result<Self> {
+        let output = Command::new(binary).args(["certs", "--out"]).arg(directory.join("certs")).output();
+        let output = output.with_context(|| binary.display().to_string())?;
+        ensure!(output.status.success(), "kvnode certs: {}", String::from_utf8_lossy(&output.stderr));
         fs::write(directory.join("tenants.yaml"), format!("tenants:\n{tenants}"))?;
-        Ok(Group {
-            id: String::from_utf8(made.stdout)?.trim().to_owned(),
+        Ok(GroupConfig {
+            id: String::from_utf8(output.stdout)?.trim().to_owned(),
             directory: directory.to_owned(),
         })
     }

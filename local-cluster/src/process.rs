@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 /// How long the kernel may take to end a killed process, and a terminated one to drain.
-const PATIENCE: Duration = Duration::from_secs(30);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of `/proc/PID/stat`: what Linux has told every program for thirty years, whatever the kernel's own tick is.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -23,7 +23,7 @@ pub struct Process {
 
 /// What a process has used since it began.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Usage {
+pub struct ResourceUsage {
     /// Processor time in seconds.
     pub cpu: f64,
     /// Bytes resident, mapped files among them.
@@ -63,11 +63,11 @@ impl Process {
     /// # Errors
     /// When it is gone.
     pub fn signal(&self, signal: &str) -> Result<()> {
-        let sent = Command::new("kill").arg(format!("-{signal}")).arg(self.id().to_string()).output()?;
+        let output = Command::new("kill").arg(format!("-{signal}")).arg(self.id().to_string()).output()?;
         anyhow::ensure!(
-            sent.status.success(),
+            output.status.success(),
             "kill -{signal}: {}",
-            String::from_utf8_lossy(&sent.stderr).trim()
+            String::from_utf8_lossy(&output.stderr).trim()
         );
         Ok(())
     }
@@ -87,26 +87,26 @@ impl Process {
     /// # Errors
     /// When it does not end.
     pub fn wait(mut self) -> Result<ExitStatus> {
-        let begun = Instant::now();
-        while begun.elapsed() < PATIENCE {
+        let started = Instant::now();
+        while started.elapsed() < EXIT_TIMEOUT {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(status);
             }
             std::thread::sleep(Duration::from_millis(5));
         }
-        bail!("process {} has not ended within {PATIENCE:?}", self.id())
+        bail!("process {} has not ended within {EXIT_TIMEOUT:?}", self.id())
     }
 
     /// How it ended, if it has.
     ///
     /// # Errors
     /// When it is no child of ours.
-    pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
+    pub fn try_wait(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }
 
     /// The last lines of its output.
-    pub fn last_words(&self) -> String {
+    pub fn log_tail(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines.get(lines.len().saturating_sub(10)..).unwrap_or_default().join("\n")
@@ -116,7 +116,7 @@ impl Process {
     ///
     /// # Errors
     /// When it has ended.
-    pub fn usage(&self) -> Result<Usage> {
+    pub fn usage(&self) -> Result<ResourceUsage> {
         usage(&self.id().to_string()).with_context(|| format!("{} is not there any more", self.log.display()))
     }
 }
@@ -133,11 +133,11 @@ impl Drop for Process {
 ///
 /// # Errors
 /// When `/proc` cannot be read.
-pub fn own() -> Result<Usage> {
+pub fn own_usage() -> Result<ResourceUsage> {
     usage("self")
 }
 
-fn usage(process: &str) -> Result<Usage> {
+fn usage(process: &str) -> Result<ResourceUsage> {
     let read = |file: &str| fs::read_to_string(format!("/proc/{process}/{file}"));
     let stat = read("stat")?;
     // The name may hold spaces; what follows it does not. Fields 14 and 15 are user and system time, and the state is field 3.
@@ -147,7 +147,7 @@ fn usage(process: &str) -> Result<Usage> {
     let status = read("status")?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib: u64 = resident.and_then(|rest| rest.split_whitespace().next()).context("VmRSS")?.parse()?;
-    Ok(Usage {
+    Ok(ResourceUsage {
         cpu: ticks / TICKS_PER_SECOND,
         resident: kib * 1024,
     })
@@ -160,12 +160,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_shows_as_processor_time_and_memory() {
-        let before = own().unwrap();
-        let end = Instant::now() + Duration::from_secs(20);
+    fn usage_reports_cpu_time_and_memory() {
+        let before = own_usage().unwrap();
+        let deadline = Instant::now() + Duration::from_secs(20);
         let mut work = 0_u64;
-        while own().unwrap().cpu - before.cpu < 0.1 {
-            assert!(Instant::now() < end, "no processor time seen: {before:?}");
+        while own_usage().unwrap().cpu - before.cpu < 0.1 {
+            assert!(Instant::now() < deadline, "no processor time seen: {before:?}");
             for number in 0..1_000_000 {
                 work = black_box(work.wrapping_add(number));
             }
@@ -174,16 +174,16 @@ mod tests {
     }
 
     #[test]
-    fn a_process_ends_with_its_value_and_leaves_its_last_words() {
+    fn process_is_killed_on_drop_and_its_output_is_logged() {
         let log = std::env::temp_dir().join(format!("kvfleet-process-{}", std::process::id()));
         let mut process = Process::start(Command::new("sh").args(["-c", "echo begun; exec sleep 600"]), &log).unwrap();
         let id = process.id();
-        let end = Instant::now() + PATIENCE;
-        while process.last_words() != "begun" {
-            assert!(Instant::now() < end, "{}", process.last_words());
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while process.log_tail() != "begun" {
+            assert!(Instant::now() < deadline, "{}", process.log_tail());
             std::thread::sleep(Duration::from_millis(5));
         }
-        assert!(process.ended().unwrap().is_none());
+        assert!(process.try_wait().unwrap().is_none());
         process.usage().unwrap();
         drop(process);
         assert!(!Path::new(&format!("/proc/{id}")).exists());

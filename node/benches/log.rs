@@ -15,20 +15,20 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvfleet_node::log::{Done, Entry, LogId, Options, Wal};
+use kvfleet_node::log::{Entry, LogId, Wal, WalOptions, WriteCallback};
 
 const ROUNDS: usize = 21;
-const ROUND: Duration = Duration::from_millis(200);
-const PREPARED: u64 = 256 << 20;
-const PURGE_EVERY: u64 = 16 << 20;
+const ROUND_DURATION: Duration = Duration::from_millis(200);
+const RAW_FILE_BYTES: u64 = 256 << 20;
+const PURGE_INTERVAL_BYTES: u64 = 16 << 20;
 /// Where groups begin, behind the block for the mark.
-const DATA_AT: u64 = 12 << 10;
+const DATA_OFFSET: u64 = 12 << 10;
 
 /// One way to load the log: appends of `batch` entries of `value` bytes, `waiting` of them at a time.
 struct Load {
-    value: usize,
+    value_bytes: usize,
     batch: u64,
-    waiting: usize,
+    in_flight: usize,
 }
 
 const LOADS: [Load; 6] = [
@@ -37,31 +37,31 @@ const LOADS: [Load; 6] = [
     Load::writers(64),
     Load::writers(128),
     Load {
-        value: 256,
+        value_bytes: 256,
         batch: 128,
-        waiting: 1,
+        in_flight: 1,
     },
     Load {
-        value: 4096,
+        value_bytes: 4096,
         batch: 16,
-        waiting: 1,
+        in_flight: 1,
     },
 ];
 
 impl Load {
     /// As many clients as this, each with one 256-byte entry under way.
-    const fn writers(waiting: usize) -> Load {
+    const fn writers(in_flight: usize) -> Load {
         Load {
-            value: 256,
+            value_bytes: 256,
             batch: 1,
-            waiting,
+            in_flight,
         }
     }
 }
 
 /// What one round did.
 #[derive(Clone, Copy)]
-struct Outcome {
+struct RoundStats {
     entries_per_second: f64,
     groups_per_second: f64,
     group_bytes: u64,
@@ -83,13 +83,13 @@ fn main() -> io::Result<()> {
     fs::create_dir_all(&directory)?;
     let outcome = run(&directory);
     fs::remove_dir_all(&directory)?;
-    let found = outcome?;
-    json.map_or(Ok(()), |path| fs::write(path, found.to_string()))
+    let report = outcome?;
+    json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
 }
 
 fn run(directory: &Path) -> io::Result<serde_json::Value> {
-    opening(directory)?;
-    let file = prepared(&directory.join("raw"))?;
+    measure_open(directory)?;
+    let file = preallocate(&directory.join("raw"))?;
     println!(
         "{:>6} {:>6} {:>8} {:>10} {:>9} {:>12} {:>6} {:>15} {:>18} {:>14}",
         "value", "batch", "writers", "entries/s", "groups/s", "raw flush/s", "ratio", "raw+mark ratio", "raw+thread ratio", "both ratio"
@@ -98,28 +98,28 @@ fn run(directory: &Path) -> io::Result<serde_json::Value> {
     let mut with_group_commit = Vec::new();
     for load in &LOADS {
         let [entries, groups, raw, raw_mark, raw_thread, raw_both] = compare(directory, &file, load)?;
-        let against = |raw: f64| groups / raw;
+        let ratio_to = |raw: f64| groups / raw;
         println!(
             "{:>6} {:>6} {:>8} {:>10.0} {:>9.0} {:>12.0} {:>6.2} {:>15.2} {:>18.2} {:>14.2}",
-            load.value,
+            load.value_bytes,
             load.batch,
-            load.waiting,
+            load.in_flight,
             entries,
             groups,
             raw,
-            against(raw),
-            against(raw_mark),
-            against(raw_thread),
-            against(raw_both),
+            ratio_to(raw),
+            ratio_to(raw_mark),
+            ratio_to(raw_thread),
+            ratio_to(raw_both),
         );
-        if load.waiting > 1 {
-            with_group_commit.push(against(raw));
+        if load.in_flight > 1 {
+            with_group_commit.push(ratio_to(raw));
         }
         rows.push(serde_json::json!({
-            "value bytes": load.value, "entries per append": load.batch, "writers": load.waiting, "entries/s": entries.round(),
-            "flushes/s": groups.round(), "raw flushes/s": raw.round(), "ratio": against(raw),
-            "ratio to raw with a mark": against(raw_mark), "ratio to raw on a thread": against(raw_thread),
-            "ratio to raw with both": against(raw_both),
+            "value bytes": load.value_bytes, "entries per append": load.batch, "writers": load.in_flight, "entries/s": entries.round(),
+            "flushes/s": groups.round(), "raw flushes/s": raw.round(), "ratio": ratio_to(raw),
+            "ratio to raw with a mark": ratio_to(raw_mark), "ratio to raw on a thread": ratio_to(raw_thread),
+            "ratio to raw with both": ratio_to(raw_both),
         }));
     }
     // The worst of the loads that group commit is for. A lone writer is in the table.
@@ -128,12 +128,12 @@ fn run(directory: &Path) -> io::Result<serde_json::Value> {
 }
 
 /// How long opening takes, empty and with a few segments.
-fn opening(directory: &Path) -> io::Result<()> {
+fn measure_open(directory: &Path) -> io::Result<()> {
     let path = directory.join("start");
-    for what in ["a new log", "a log of a few segments"] {
+    for label in ["a new log", "a log of a few segments"] {
         let started = Instant::now();
-        let wal = Wal::open(&path, Options::default()).map_err(io::Error::other)?;
-        println!("{what} opens in {:.0} ms", started.elapsed().as_secs_f64() * 1e3);
+        let wal = Wal::open(&path, WalOptions::default()).map_err(io::Error::other)?;
+        println!("{label} opens in {:.0} ms", started.elapsed().as_secs_f64() * 1e3);
         if wal.last().is_none() {
             fill(&wal)?;
         }
@@ -144,24 +144,24 @@ fn opening(directory: &Path) -> io::Result<()> {
 
 /// Medians per second: entries and groups of the log, and flushes of each of the raw loops.
 fn compare(directory: &Path, file: &Arc<File>, load: &Load) -> io::Result<[f64; 6]> {
-    let path = directory.join(format!("log-{}-{}-{}", load.value, load.batch, load.waiting));
-    let mut log = Appending::start(&path, load)?;
-    let mut found: [Vec<f64>; 6] = Default::default();
+    let path = directory.join(format!("log-{}-{}-{}", load.value_bytes, load.batch, load.in_flight));
+    let mut log = LogWriter::start(&path, load)?;
+    let mut samples: [Vec<f64>; 6] = Default::default();
     for _ in 0..ROUNDS {
-        let ours = log.round()?;
+        let stats = log.round()?;
         let round = [
-            ours.entries_per_second,
-            ours.groups_per_second,
-            flushes(file, ours.group_bytes, Mark::Without)?,
-            flushes(file, ours.group_bytes, Mark::With)?,
-            on_a_thread(file, ours.group_bytes, Mark::Without)?,
-            on_a_thread(file, ours.group_bytes, Mark::With)?,
+            stats.entries_per_second,
+            stats.groups_per_second,
+            flush_rate(file, stats.group_bytes, Mark::Without)?,
+            flush_rate(file, stats.group_bytes, Mark::With)?,
+            threaded_flush_rate(file, stats.group_bytes, Mark::Without)?,
+            threaded_flush_rate(file, stats.group_bytes, Mark::With)?,
         ];
-        found.iter_mut().zip(round).for_each(|(all, one)| all.push(one));
+        samples.iter_mut().zip(round).for_each(|(all, one)| all.push(one));
     }
     log.wal.close()?;
     fs::remove_dir_all(path)?;
-    Ok(found.map(median))
+    Ok(samples.map(median))
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -169,19 +169,19 @@ fn median(mut values: Vec<f64>) -> f64 {
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
-fn prepared(path: &Path) -> io::Result<Arc<File>> {
+fn preallocate(path: &Path) -> io::Result<Arc<File>> {
     let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
     // A page at a time, as the log prepares its segments: what one call writes becomes one folio, and a large one is slow to write into.
     let zeros = vec![0; 4 << 10];
-    for at in (0..PREPARED).step_by(zeros.len()) {
-        file.write_all_at(&zeros, at)?;
+    for offset in (0..RAW_FILE_BYTES).step_by(zeros.len()) {
+        file.write_all_at(&zeros, offset)?;
     }
     file.sync_all()?;
     Ok(Arc::new(file))
 }
 
 /// Values that a device can't compress.
-fn noise(length: usize) -> Bytes {
+fn random_bytes(length: usize) -> Bytes {
     let mut bytes = vec![0; length];
     fastrand::Rng::with_seed(1).fill(&mut bytes);
     bytes.into()
@@ -200,73 +200,73 @@ fn entries(from: u64, count: u64, payload: &Bytes) -> Vec<Entry> {
 }
 
 /// Sends a request and waits for its answer.
-fn wait(request: impl FnOnce(Done)) -> io::Result<()> {
+fn wait(request: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     request(Box::new(move |outcome| drop(sender.send(outcome))));
     receiver.recv().map_err(io::Error::other)?
 }
 
 /// A log under load.
-struct Appending {
+struct LogWriter {
     wal: Wal,
     payload: Bytes,
     batch: u64,
-    waiting: usize,
-    next: u64,
-    purge_at: u64,
-    answers: mpsc::Receiver<io::Result<()>>,
-    answer: mpsc::Sender<io::Result<()>>,
+    in_flight: usize,
+    next_index: u64,
+    next_purge_bytes: u64,
+    results: mpsc::Receiver<io::Result<()>>,
+    result_sender: mpsc::Sender<io::Result<()>>,
 }
 
-impl Appending {
-    fn start(directory: &Path, load: &Load) -> io::Result<Appending> {
-        let wal = Wal::open(directory, Options::default()).map_err(io::Error::other)?;
-        let next = warm(&wal)?;
-        let (answer, answers) = mpsc::channel();
-        Ok(Appending {
+impl LogWriter {
+    fn start(directory: &Path, load: &Load) -> io::Result<LogWriter> {
+        let wal = Wal::open(directory, WalOptions::default()).map_err(io::Error::other)?;
+        let next_index = warm_up(&wal)?;
+        let (result_sender, results) = mpsc::channel();
+        Ok(LogWriter {
             wal,
-            payload: noise(load.value),
+            payload: random_bytes(load.value_bytes),
             batch: load.batch,
-            waiting: load.waiting,
-            next,
-            purge_at: PURGE_EVERY,
-            answers,
-            answer,
+            in_flight: load.in_flight,
+            next_index,
+            next_purge_bytes: PURGE_INTERVAL_BYTES,
+            results,
+            result_sender,
         })
     }
 
     fn send(&mut self) {
-        let entries = entries(self.next, self.batch, &self.payload);
-        self.next += self.batch;
-        let answer = self.answer.clone();
+        let entries = entries(self.next_index, self.batch, &self.payload);
+        self.next_index += self.batch;
+        let result_sender = self.result_sender.clone();
         // The receiver outlives the log.
-        self.wal.append(entries, Box::new(move |outcome| drop(answer.send(outcome))));
+        self.wal.append(entries, Box::new(move |outcome| drop(result_sender.send(outcome))));
     }
 
-    fn answered(&self) -> io::Result<()> {
-        self.answers.recv().map_err(io::Error::other)?
+    fn wait_for_result(&self) -> io::Result<()> {
+        self.results.recv().map_err(io::Error::other)?
     }
 
-    fn round(&mut self) -> io::Result<Outcome> {
+    fn round(&mut self) -> io::Result<RoundStats> {
         let before = self.wal.metrics();
         let started = Instant::now();
-        for _ in 0..self.waiting {
+        for _ in 0..self.in_flight {
             self.send();
         }
         let mut appended = 0;
-        while started.elapsed() < ROUND {
-            self.answered()?;
+        while started.elapsed() < ROUND_DURATION {
+            self.wait_for_result()?;
             appended += self.batch;
             self.send();
             self.purge();
         }
         let elapsed = started.elapsed().as_secs_f64();
         let metrics = self.wal.metrics();
-        for _ in 0..self.waiting {
-            self.answered()?;
+        for _ in 0..self.in_flight {
+            self.wait_for_result()?;
         }
         let groups = metrics.groups - before.groups;
-        Ok(Outcome {
+        Ok(RoundStats {
             entries_per_second: appended as f64 / elapsed,
             groups_per_second: groups as f64 / elapsed,
             group_bytes: (metrics.bytes - before.bytes) / groups.max(1),
@@ -275,31 +275,31 @@ impl Appending {
 
     /// As a member does: what the state machine has is dropped, so segments are reused.
     fn purge(&mut self) {
-        let value = self.payload.len() as u64;
-        if self.next * value > self.purge_at {
-            self.purge_at = self.next * value + PURGE_EVERY;
-            let kept = PURGE_EVERY / value;
-            self.wal.purge_through(id(self.next.saturating_sub(kept)), Box::new(|_| {}));
+        let value_bytes = self.payload.len() as u64;
+        if self.next_index * value_bytes > self.next_purge_bytes {
+            self.next_purge_bytes = self.next_index * value_bytes + PURGE_INTERVAL_BYTES;
+            let kept = PURGE_INTERVAL_BYTES / value_bytes;
+            self.wal.purge_through(id(self.next_index.saturating_sub(kept)), Box::new(|_| {}));
         }
     }
 }
 
 /// Takes the log to where a member spends its life: behind it are a few purged segments, which it reuses. Returns the next index.
-fn warm(wal: &Wal) -> io::Result<u64> {
-    let next = fill(wal)?;
-    wait(|done| wal.purge_through(id(next - 1), done))?;
-    Ok(next)
+fn warm_up(wal: &Wal) -> io::Result<u64> {
+    let next_index = fill(wal)?;
+    wait(|done| wal.purge_through(id(next_index - 1), done))?;
+    Ok(next_index)
 }
 
 /// Fills five segments. Returns the next index.
 fn fill(wal: &Wal) -> io::Result<u64> {
-    let payload = noise(1 << 20);
-    let mut next = 0;
+    let payload = random_bytes(1 << 20);
+    let mut next_index = 0;
     while wal.metrics().segments < 5 {
-        wait(|done| wal.append(entries(next, 4, &payload), done))?;
-        next += 4;
+        wait(|done| wal.append(entries(next_index, 4, &payload), done))?;
+        next_index += 4;
     }
-    Ok(next)
+    Ok(next_index)
 }
 
 /// Whether a raw flush covers a second block, as the log's mark is.
@@ -310,47 +310,47 @@ enum Mark {
 }
 
 /// A plain file, written group after group.
-struct Raw {
+struct RawWriter {
     file: Arc<File>,
     group: Bytes,
     mark: Mark,
-    at: u64,
+    offset: u64,
 }
 
-impl Raw {
-    fn new(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<Raw> {
-        Ok(Raw {
+impl RawWriter {
+    fn new(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<RawWriter> {
+        Ok(RawWriter {
             file: Arc::clone(file),
-            group: noise(usize::try_from(bytes).map_err(io::Error::other)?),
+            group: random_bytes(usize::try_from(bytes).map_err(io::Error::other)?),
             mark,
-            at: DATA_AT,
+            offset: DATA_OFFSET,
         })
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.at + self.group.len() as u64 > PREPARED {
-            self.at = DATA_AT;
+        if self.offset + self.group.len() as u64 > RAW_FILE_BYTES {
+            self.offset = DATA_OFFSET;
         }
         if self.mark == Mark::With {
             self.file.write_all_at(&[7; 38], 4096)?;
         }
-        self.file.write_all_at(&self.group, self.at)?;
+        self.file.write_all_at(&self.group, self.offset)?;
         self.file.sync_data()?;
-        self.at += self.group.len() as u64;
+        self.offset += self.group.len() as u64;
         Ok(())
     }
 }
 
 /// Flushes per second of `bytes` each.
-fn flushes(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
-    let mut raw = Raw::new(file, bytes, mark)?;
+fn flush_rate(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
+    let mut raw = RawWriter::new(file, bytes, mark)?;
     rate(|| raw.flush())
 }
 
 fn rate(mut flush: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     let started = Instant::now();
     let mut count = 0_u64;
-    while started.elapsed() < ROUND {
+    while started.elapsed() < ROUND_DURATION {
         flush()?;
         count += 1;
     }
@@ -358,16 +358,16 @@ fn rate(mut flush: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
 }
 
 /// The same, each asked for by one thread and done by another.
-fn on_a_thread(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
-    let mut raw = Raw::new(file, bytes, mark)?;
-    let (ask, asked) = mpsc::channel::<()>();
-    let (answer, answers) = mpsc::channel();
-    let flusher = thread::spawn(move || while asked.recv().is_ok() && answer.send(raw.flush()).is_ok() {});
+fn threaded_flush_rate(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
+    let mut raw = RawWriter::new(file, bytes, mark)?;
+    let (request_sender, requests) = mpsc::channel::<()>();
+    let (result_sender, results) = mpsc::channel();
+    let flusher = thread::spawn(move || while requests.recv().is_ok() && result_sender.send(raw.flush()).is_ok() {});
     let rate = rate(|| {
-        ask.send(()).map_err(io::Error::other)?;
-        answers.recv().map_err(io::Error::other)?
+        request_sender.send(()).map_err(io::Error::other)?;
+        results.recv().map_err(io::Error::other)?
     })?;
-    drop(ask);
+    drop(request_sender);
     flusher.join().map_err(|_| io::Error::other("the flushing thread panicked"))?;
     Ok(rate)
 }

@@ -12,15 +12,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvfleet_api::tenant::{TenantConfig, TenantLimits};
 use kvfleet_node::state::{
-    Applied, Body, Command, Condition, Done, Input, Kind, Machine, Operation, Proposal, Put, Response, TenantId, Ttl, Views,
+    Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, OpResponse, Operation, Proposal, Put, Response, TenantId, Ttl,
+    Views,
 };
 use kvfleet_node::storage::FjallStore;
 
-const VALUE: usize = 64;
-const BATCH: u64 = 1024;
+const VALUE_BYTES: usize = 64;
+const BATCH_SIZE: u64 = 1024;
 const NOW_MS: u64 = 1_700_000_000_000;
 const ROUNDS: usize = 11;
-const ROUND: Duration = Duration::from_millis(500);
+const ROUND_DURATION: Duration = Duration::from_millis(500);
 
 fn main() -> io::Result<()> {
     let mut directory = std::env::temp_dir();
@@ -46,8 +47,8 @@ fn main() -> io::Result<()> {
     fs::create_dir_all(&directory)?;
     let outcome = run(&directory, &counts);
     fs::remove_dir_all(&directory)?;
-    let found = outcome?;
-    json.map_or(Ok(()), |path| fs::write(path, found.to_string()))
+    let report = outcome?;
+    json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
 }
 
 fn run(directory: &Path, counts: &[u64]) -> io::Result<serde_json::Value> {
@@ -64,12 +65,12 @@ fn run(directory: &Path, counts: &[u64]) -> io::Result<serde_json::Value> {
         let tenant = fill(&mut machine, count)?;
         let puts = count as f64 / started.elapsed().as_secs_f64();
         machine.persist().map_err(io::Error::other)?;
-        let found = per_read(&views, tenant, count, 0)?;
-        let missed = per_read(&views, tenant, count, count)?;
+        let hit = micros_per_read(&views, tenant, count, 0)?;
+        let miss = micros_per_read(&views, tenant, count, count)?;
         let bytes = machine.disk_bytes().map_err(io::Error::other)? >> 20;
-        println!("{count:>10} {puts:>12.0} {found:>14.2} {missed:>14.2} {bytes:>9}");
+        println!("{count:>10} {puts:>12.0} {hit:>14.2} {miss:>14.2} {bytes:>9}");
         rows.push(serde_json::json!({
-            "keys": count, "puts/s while filling": puts.round(), "µs per read": found, "µs per absent key": missed, "MiB on disk": bytes,
+            "keys": count, "puts/s while filling": puts.round(), "µs per read": hit, "µs per absent key": miss, "MiB on disk": bytes,
         }));
         drop((machine, views));
         fs::remove_dir_all(path)?;
@@ -103,27 +104,27 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
             .into_iter()
             .map(|command| {
                 index += 1;
-                Input {
-                    id: Applied { term: 1, index },
-                    body: Body::Proposal(Proposal { stamp_ms: NOW_MS, command }),
+                CommittedEntry {
+                    id: EntryId { term: 1, index },
+                    body: EntryBody::Proposal(Proposal { time_ms: NOW_MS, command }),
                 }
             })
             .collect();
         machine.apply(inputs).map_err(io::Error::other)
     };
-    let made = apply(vec![Command::PutTenant {
+    let created = apply(vec![Command::PutTenant {
         name: "acme".to_owned(),
         config,
     }])?;
-    let Some(Response::Tenant(status)) = made.first() else {
-        return Err(io::Error::other(format!("no tenant was made: {made:?}")));
+    let Some(Response::Tenant(status)) = created.first() else {
+        return Err(io::Error::other(format!("no tenant was made: {created:?}")));
     };
     let tenant = TenantId(status.id);
-    let value = Bytes::from(vec![b'v'; VALUE]);
-    for first in (0..count).step_by(BATCH as usize) {
-        let puts = (first..count.min(first + BATCH))
+    let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
+    for first in (0..count).step_by(BATCH_SIZE as usize) {
+        let puts = (first..count.min(first + BATCH_SIZE))
             .map(|number| {
-                Command::one(
+                Command::single(
                     tenant,
                     Operation::Put(Put {
                         key: key(number),
@@ -137,16 +138,19 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
                 )
             })
             .collect();
-        let answers = apply(puts)?;
-        if let Some(refused) = answers.iter().find(|answer| !matches!(answer.done(), Some(Done::Put(_)))) {
-            return Err(io::Error::other(format!("a put was refused: {refused:?}")));
+        let responses = apply(puts)?;
+        if let Some(rejected) = responses
+            .iter()
+            .find(|response| !matches!(response.single_result(), Some(OpResponse::Put(_))))
+        {
+            return Err(io::Error::other(format!("a put was refused: {rejected:?}")));
         }
     }
     Ok(tenant)
 }
 
 /// Microseconds per read of a random key whose number is at least `from`, the median of several rounds.
-fn per_read(views: &Views, tenant: TenantId, count: u64, from: u64) -> io::Result<f64> {
+fn micros_per_read(views: &Views, tenant: TenantId, count: u64, from: u64) -> io::Result<f64> {
     let view = views.latest();
     let present = from == 0;
     let mut rng = fastrand::Rng::with_seed(1);
@@ -154,10 +158,10 @@ fn per_read(views: &Views, tenant: TenantId, count: u64, from: u64) -> io::Resul
     for _ in 0..ROUNDS {
         let started = Instant::now();
         let mut reads = 0_u64;
-        while started.elapsed() < ROUND {
+        while started.elapsed() < ROUND_DURATION {
             for _ in 0..64 {
-                let found = view.get(tenant, &key(from + rng.u64(..count)), NOW_MS).map_err(io::Error::other)?;
-                if found.is_some() != present {
+                let record = view.get(tenant, &key(from + rng.u64(..count)), NOW_MS).map_err(io::Error::other)?;
+                if record.is_some() != present {
                     return Err(io::Error::other("a key is there that should not be, or the reverse"));
                 }
             }

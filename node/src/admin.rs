@@ -5,11 +5,11 @@
 //! no caller reaches a tenant's data through here.
 
 mod access;
+mod context;
 mod epoch;
 mod failure;
 mod fenced;
 mod formation;
-mod member;
 mod members;
 mod membership;
 mod quarantined;
@@ -21,7 +21,7 @@ mod shard;
 mod stats;
 mod tenants;
 
-pub use member::Member;
-pub use quarantined::{Quarantined, ReleaseReply, router as quarantined_router};
+pub use context::AdminContext;
+pub use quarantined::{QuarantineContext, ReleaseReply, router as quarantined_router};
 pub use router::router;
 pub use server::serve;

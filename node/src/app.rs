@@ -7,30 +7,30 @@
 
 mod admission;
 mod blocking;
-mod evict;
+mod eviction;
 mod failure;
 mod feed;
-mod many;
 mod memory;
-mod noted;
-mod pace;
+mod operations;
 mod range;
 mod read;
-mod shared;
+mod read_tracking;
+mod service;
 mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
+mod throttle;
 mod write;
 
-pub use admission::{Action, Admission, Estimate, Keys, Principal, Verb};
+pub use admission::{Action, Admission, CostEstimate, Keys, Principal, Verb};
 pub(crate) use failure::{
-    batch_too_large, key_exists, key_not_found, not_swept, precondition_failed, refusal as refused, unexpected, value_too_large,
+    batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unexpected, value_too_large,
 };
-pub use feed::{Feed, Handed, Since};
-pub use many::{Beside, Outcome};
-pub use memory::{FREE_BYTES, Memory};
-pub use pace::Pace;
-pub use range::Deleted;
-pub use read::{Counts, Found, Listing, PageLimits, Reading, Seen};
-pub use shared::App;
-pub(crate) use write::{check_sizes, written};
+pub use feed::{Feed, FeedPage, FeedStart};
+pub use memory::{TenantMemory, UNTRACKED_BYTES};
+pub use operations::{PatchOptions, WriteOutcome};
+pub use range::RangeDeleteResult;
+pub use read::{CountAs, GetResult, PageLimits, PageResult, ReadInfo, ReadOptions};
+pub use service::App;
+pub use throttle::StreamThrottle;
+pub(crate) use write::{check_sizes, put_result};

@@ -23,17 +23,17 @@ use kvfleet_identity::{ClusterId, KeySet};
 use quick_cache::sync::Cache;
 
 /// How often the file of keys is looked at. A new key is trusted, and an old one refused, within this time.
-const LOOK: Duration = Duration::from_secs(1);
+const JWKS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest token that is looked at: ours have under 400 bytes.
-const LONGEST: usize = 4 << 10;
+const MAX_TOKEN_BYTES: usize = 4 << 10;
 
 /// Tokens that are remembered as good. A tenant has one at a time, so this serves thousands of tenants in about 2 MiB.
-const VERIFIED: usize = 8_192;
+const CACHE_CAPACITY: usize = 8_192;
 
 /// Why a request has no identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
+pub enum AuthError {
     /// There is no token.
     #[error("send the tenant's token as `Authorization: Bearer <token>`")]
     Missing,
@@ -55,10 +55,10 @@ struct Inner {
     /// What `iss` must say.
     cluster: String,
     path: PathBuf,
-    trusted: ArcSwap<Trusted>,
+    trusted: ArcSwap<TrustedKeys>,
 }
 
-struct Trusted {
+struct TrustedKeys {
     keys: KeySet,
     /// The claims of tokens that were found good under these keys, by the SHA-256 of the token: the tokens themselves are not kept.
     verified: Cache<Digest, Arc<Claims>>,
@@ -66,11 +66,11 @@ struct Trusted {
 
 type Digest = [u8; 32];
 
-impl Trusted {
+impl TrustedKeys {
     /// New keys begin with an empty cache.
     fn new(keys: KeySet) -> Self {
-        let verified = Cache::new(VERIFIED);
-        Trusted { keys, verified }
+        let verified = Cache::new(CACHE_CAPACITY);
+        TrustedKeys { keys, verified }
     }
 }
 
@@ -84,9 +84,9 @@ impl Authenticator {
         let inner = Arc::new(Inner {
             cluster: cluster.to_string(),
             path: path.to_owned(),
-            trusted: ArcSwap::from_pointee(Trusted::new(keys)),
+            trusted: ArcSwap::from_pointee(TrustedKeys::new(keys)),
         });
-        tokio::spawn(follow(Arc::downgrade(&inner), stamp));
+        tokio::spawn(watch_keys(Arc::downgrade(&inner), stamp));
         Ok(Authenticator { inner })
     }
 
@@ -98,11 +98,11 @@ impl Authenticator {
     /// The claims of the request's token.
     ///
     /// # Errors
-    /// [`Rejection`].
-    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Claims>, Rejection> {
-        let token = bearer(headers)?;
-        if token.len() > LONGEST {
-            return Err(Rejection::Invalid("it is too long to be one of ours"));
+    /// [`AuthError`].
+    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Claims>, AuthError> {
+        let token = bearer_token(headers)?;
+        if token.len() > MAX_TOKEN_BYTES {
+            return Err(AuthError::Invalid("it is too long to be one of ours"));
         }
         let trusted = self.inner.trusted.load();
         let mut digest = Digest::default();
@@ -110,13 +110,13 @@ impl Authenticator {
         let claims = match trusted.verified.get(&digest) {
             Some(claims) => claims,
             None => {
-                let claims = Arc::new(jwt::verify(token, &trusted.keys, &self.inner.cluster).map_err(Rejection::Invalid)?);
+                let claims = Arc::new(jwt::verify(token, &trusted.keys, &self.inner.cluster).map_err(AuthError::Invalid)?);
                 trusted.verified.insert(digest, Arc::clone(&claims));
                 claims
             }
         };
         match claims.exp {
-            Some(end) if end <= unix_seconds() => Err(Rejection::Expired),
+            Some(expiry) if expiry <= unix_seconds() => Err(AuthError::Expired),
             _ => Ok(claims),
         }
     }
@@ -127,7 +127,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Why it lets no member in, for a person.
-    pub fn join_grant(&self, token: &str) -> Result<JoinClaims, String> {
+    pub fn verify_join_token(&self, token: &str) -> Result<JoinClaims, String> {
         let trusted = self.inner.trusted.load();
         let claims = jwt::verify_join(token, &trusted.keys, &self.inner.cluster).map_err(|reason| {
             format!("the join token is foreign: {reason}; make one with `kvnode join-token` and this cluster's signing key")
@@ -143,19 +143,19 @@ impl Authenticator {
 }
 
 /// The token of the request's only `Authorization` header. The scheme's case does not matter (RFC 9110, 11.1).
-fn bearer(headers: &HeaderMap) -> Result<&str, Rejection> {
+fn bearer_token(headers: &HeaderMap) -> Result<&str, AuthError> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
-    let value = values.next().ok_or(Rejection::Missing)?;
+    let value = values.next().ok_or(AuthError::Missing)?;
     if values.next().is_some() {
-        return Err(Rejection::Invalid("there is more than one Authorization header"));
+        return Err(AuthError::Invalid("there is more than one Authorization header"));
     }
-    let value = value.to_str().map_err(|_| Rejection::Invalid("the header is no ASCII text"))?;
+    let value = value.to_str().map_err(|_| AuthError::Invalid("the header is no ASCII text"))?;
     let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
     let token = token.trim();
     match (scheme.eq_ignore_ascii_case("bearer"), token.is_empty()) {
         (true, false) => Ok(token),
-        (true, true) => Err(Rejection::Missing),
-        (false, _) => Err(Rejection::Invalid("the scheme must be Bearer")),
+        (true, true) => Err(AuthError::Missing),
+        (false, _) => Err(AuthError::Invalid("the scheme must be Bearer")),
     }
 }
 
@@ -165,21 +165,21 @@ fn unix_seconds() -> u64 {
 }
 
 /// Reads the file again when it changes, for as long as it is used.
-async fn follow(inner: Weak<Inner>, mut known: keys::Stamp) {
-    let mut look = tokio::time::interval(LOOK);
-    look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+async fn watch_keys(inner: Weak<Inner>, mut last_stamp: keys::FileStamp) {
+    let mut ticks = tokio::time::interval(JWKS_POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         let Some(inner) = inner.upgrade() else { return };
-        let found = keys::stamp(&inner.path);
-        if found == known {
+        let stamp = keys::stamp(&inner.path);
+        if stamp == last_stamp {
             continue;
         }
-        known = found;
+        last_stamp = stamp;
         match keys::read(&inner.path) {
             Ok(keys) => {
                 tracing::info!(path = %inner.path.display(), keys = keys.count(), "the token keys have changed; the new ones are in use");
-                inner.trusted.store(Arc::new(Trusted::new(keys)));
+                inner.trusted.store(Arc::new(TrustedKeys::new(keys)));
             }
             Err(error) => tracing::error!(%error, "the token keys have changed and cannot be used; the old ones stay in use"),
         }

@@ -1,7 +1,7 @@
 //! What has happened to records, kept for those who follow it: the member's part of the change feed.
 //!
-//! In: the changes of each batch, from the apply thread ([`Writer`] is the state machine's [`Keeper`](crate::state::Keeper)). Out: those of a
-//! tenant after a revision ([`Follower`]), from memory for who keeps up, from files for who is behind. Absent: who may follow (`app`), and how
+//! In: the changes of each batch, from the apply thread ([`HistoryWriter`] is the state machine's [`Keeper`](crate::state::Keeper)). Out: those of a
+//! tenant after a revision ([`Subscriber`]), from memory for who keeps up, from files for who is behind. Absent: who may follow (`app`), and how
 //! changes look on the wire (`http`). Nothing here travels between members: each keeps what it applies.
 //!
 //! **The order of writes.** The changes of a batch are written to the file, then its rows to the store, then readers may see both:
@@ -22,27 +22,27 @@
 //! **A failure here stays here.** No write waits for history but in the write to its file, which is on the disk that the store is on, and
 //! none is refused for it.
 
-mod contents;
+mod cache;
+mod compactor;
 mod feeds;
 mod files;
+mod footer;
 mod frame;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
-mod ledger;
-mod owed;
+mod index;
 mod page;
-mod recent;
-mod resume;
+mod recovery;
+mod retention;
 mod segment;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
-mod tidy;
 mod writer;
 
-pub use feeds::{Feeds, Figures, Follower, Full};
-pub(crate) use frame::{pack, unpack};
-pub use owed::Owed;
-pub use page::{Gone, Limits, Page, Recent};
-pub use writer::{Bounds, Writer, open};
+pub use feeds::{FeedStats, Feeds, Subscriber, TooManyFeeds};
+pub(crate) use frame::{decode_batch, encode_batch};
+pub use page::{CacheRead, ChangePage, Compacted, ReadLimits};
+pub use retention::RetentionPolicy;
+pub use writer::{HistoryLimits, HistoryWriter, open};

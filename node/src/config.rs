@@ -7,7 +7,6 @@
 //! the log (`/admin/settings`).
 
 mod arguments;
-mod check;
 mod cluster;
 mod error;
 mod file;
@@ -15,16 +14,18 @@ mod file;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
 mod load;
-mod member;
 mod reference;
 mod scalar;
+mod validate;
+mod validated;
 mod value;
 
 pub use arguments::{Arguments, CertificateArguments, DumpLogArguments, JoinTokenArguments, Subcommand};
-pub use error::{ConfigError, Source};
-pub use member::{
-    Addresses, Config, Data, History, JoinToken, LogFormat, LogLevel, Logging, Mode, Otlp, Peer, PeerPort, RaftTiming, Standalone,
-};
+pub use error::{ConfigError, Origin};
 pub use reference::markdown;
 pub(crate) use scalar::Scalar;
+pub use validated::{
+    Addresses, Config, DataLocation, HistoryConfig, JoinToken, LogFormat, LogLevel, LoggingConfig, Mode, OtlpConfig, Peer, PeerPort,
+    RaftTiming, StandaloneConfig,
+};
 pub(crate) use value::is_dns_label;

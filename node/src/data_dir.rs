@@ -26,21 +26,21 @@ mod fenced;
 mod identity;
 mod lock;
 mod members;
-mod put_aside;
+mod move_aside;
 mod quarantine;
 mod rebuild;
 
 use std::path::{Path, PathBuf};
 
-pub use epoch::{known_epoch, remember_epoch};
+pub use epoch::{load_epoch, save_epoch};
 pub use error::DataDirError;
-pub use fenced::{remember_fenced, was_fenced};
-pub use identity::{FORMAT, Identity, NoRandomness, new_cluster_id};
-pub use lock::{Lock, acquire};
-pub use members::{known_members, remember_members, was_member};
-pub use put_aside::{Cause, Successor, put_aside};
+pub use fenced::{load_fenced, save_fenced};
+pub use identity::{FORMAT, MemberIdentity, NoRandomness, new_cluster_id};
+pub use lock::{DirLock, acquire_lock};
+pub use members::{load_members, save_members, was_member};
+pub use move_aside::{AsideReason, Successor, move_aside};
 pub use quarantine::quarantine;
-pub use rebuild::RebuildOrder;
+pub use rebuild::PendingRebuild;
 
 use kvfleet_identity::ClusterId;
 
@@ -48,8 +48,8 @@ use kvfleet_identity::ClusterId;
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    identity: Identity,
-    lock: Lock,
+    identity: MemberIdentity,
+    lock: DirLock,
 }
 
 impl DataDir {
@@ -59,33 +59,33 @@ impl DataDir {
     ///
     /// # Errors
     /// When the directory is another cluster's or shard's, of a newer format, or cannot be read or written.
-    pub fn open(lock: Lock, cluster: Option<ClusterId>, shard: u32) -> Result<DataDir, DataDirError> {
+    pub fn open(lock: DirLock, cluster: Option<ClusterId>, shard: u32) -> Result<DataDir, DataDirError> {
         let path = lock.directory().to_owned();
-        put_aside::resume(&path)?;
-        let identity = match Identity::read(&path)? {
-            Some(found) => found.accept(&path, cluster, shard)?,
+        move_aside::resume(&path)?;
+        let identity = match MemberIdentity::read(&path)? {
+            Some(found) => found.check_owner(&path, cluster, shard)?,
             None => {
                 // Data without an identity is not ours to overwrite: the one file was removed, or never restored.
-                for part in ["raft", "sm"] {
-                    if path.join(part).exists() {
-                        return Err(DataDirError::IdentityLost { path, part });
+                for subdir in ["raft", "sm"] {
+                    if path.join(subdir).exists() {
+                        return Err(DataDirError::IdentityMissing { path, subdir });
                     }
                 }
-                Identity::create(&path, cluster, shard)?
+                MemberIdentity::create(&path, cluster, shard)?
             }
         };
         if let Some(reason) = quarantine::reason(&path)? {
             return Err(DataDirError::Quarantined { path, reason });
         }
-        for part in ["raft", "sm"] {
-            durable::create_directory(&path.join(part))?;
+        for subdir in ["raft", "sm"] {
+            durable::create_directory(&path.join(subdir))?;
         }
-        let identity = rebuild::take_new_id(&path, identity)?;
+        let identity = rebuild::apply_new_id(&path, identity)?;
         Ok(DataDir { path, identity, lock })
     }
 
     /// Who this member is.
-    pub fn identity(&self) -> Identity {
+    pub fn identity(&self) -> MemberIdentity {
         self.identity
     }
 
@@ -95,17 +95,17 @@ impl DataDir {
     }
 
     /// The write-ahead log's directory.
-    pub fn log(&self) -> PathBuf {
+    pub fn log_dir(&self) -> PathBuf {
         self.path.join("raft")
     }
 
     /// The folder of the state machine's sets of rows.
-    pub fn state_machine(&self) -> PathBuf {
+    pub fn state_dir(&self) -> PathBuf {
         self.path.join("sm")
     }
 
     /// The folder of the changes of records.
-    pub fn history(&self) -> PathBuf {
+    pub fn history_dir(&self) -> PathBuf {
         self.path.join("history")
     }
 
@@ -133,26 +133,26 @@ impl DataDir {
     ///
     /// # Errors
     /// When the identity cannot be written.
-    pub fn set_replaces(path: &Path, identity: Identity, replaces: Option<u64>) -> Result<(), DataDirError> {
-        Identity { replaces, ..identity }.write(path)
+    pub fn set_replaces(path: &Path, identity: MemberIdentity, replaces: Option<u64>) -> Result<(), DataDirError> {
+        MemberIdentity { replaces, ..identity }.write(path)
     }
 
     /// The identity in this directory as far as it can be read, for a member that must not take part. Blocking.
-    pub fn last_identity(path: &Path) -> Option<Identity> {
-        Identity::read(path).ok().flatten()
+    pub fn try_identity(path: &Path) -> Option<MemberIdentity> {
+        MemberIdentity::read(path).ok().flatten()
     }
 
     /// The same for a member of this cluster and shard: what another one has left behind is neither asked for nor put aside. Blocking.
     ///
     /// # Errors
     /// [`DataDirError::ForeignCluster`], [`DataDirError::ForeignShard`].
-    pub fn last_identity_of(path: &Path, cluster: ClusterId, shard: u32) -> Result<Option<Identity>, DataDirError> {
-        let found = Self::last_identity(path);
-        found.map(|identity| identity.accept(path, Some(cluster), shard)).transpose()
+    pub fn try_identity_for(path: &Path, cluster: ClusterId, shard: u32) -> Result<Option<MemberIdentity>, DataDirError> {
+        let found = Self::try_identity(path);
+        found.map(|identity| identity.check_owner(path, Some(cluster), shard)).transpose()
     }
 
     /// Gives up the directory; another process may open it once the lock goes.
-    pub fn close(self) -> Lock {
+    pub fn close(self) -> DirLock {
         self.lock
     }
 }

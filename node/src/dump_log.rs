@@ -19,11 +19,11 @@ use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
 use serde::Serialize;
 
-use self::command::Readable;
+use self::command::ReadableCommand;
 use crate::{
-    log::{Inspected, Inspection, LogId, OpenError},
+    log::{InspectedEntry, LogId, LogInspection, OpenError},
     protocol::json::OneLine,
-    raft::Logged,
+    raft::LoggedEntry,
     state::Proposal,
 };
 
@@ -65,30 +65,30 @@ pub enum DumpError {
 enum Line {
     Command {
         #[serde(flatten)]
-        place: Place,
+        location: EntryLocation,
         #[serde(flatten)]
-        said: Said,
+        command: TimedCommand,
     },
     /// An entry of many writes.
     Writes {
         #[serde(flatten)]
-        place: Place,
-        writes: Vec<Said>,
+        location: EntryLocation,
+        writes: Vec<TimedCommand>,
     },
     Membership {
         #[serde(flatten)]
-        place: Place,
+        location: EntryLocation,
         /// The voters' ids as text: JSON's numbers end at 2^53.
         voters: Vec<Vec<String>>,
         members: Vec<MemberAddress>,
     },
     Blank {
         #[serde(flatten)]
-        place: Place,
+        location: EntryLocation,
     },
     Unreadable {
         #[serde(flatten)]
-        place: Place,
+        location: EntryLocation,
         bytes: usize,
         problem: String,
     },
@@ -102,23 +102,23 @@ enum Line {
 /// A command with its stamp.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Said {
+struct TimedCommand {
     stamp_ms: u64,
-    command: Readable,
+    command: ReadableCommand,
 }
 
-impl Said {
-    fn of(Proposal { stamp_ms, command }: Proposal, values: bool) -> Said {
-        Said {
-            stamp_ms,
-            command: Readable::of(command, values),
+impl TimedCommand {
+    fn new(Proposal { time_ms, command }: Proposal, show_values: bool) -> TimedCommand {
+        TimedCommand {
+            stamp_ms: time_ms,
+            command: ReadableCommand::new(command, show_values),
         }
     }
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Place {
+struct EntryLocation {
     index: u64,
     term: u64,
     segment: String,
@@ -148,7 +148,7 @@ struct IdLine {
 pub fn write(
     data_dir: &Path,
     range: RangeInclusive<u64>,
-    values: bool,
+    show_values: bool,
     convert: fn(Bytes) -> Bytes,
     out: &mut dyn Write,
 ) -> Result<(), DumpError> {
@@ -156,16 +156,16 @@ pub fn write(
     if !directory.is_dir() {
         return Err(DumpError::NoLog { path: data_dir.to_owned() });
     }
-    let _lock = share(data_dir)?;
-    let inspection = Inspection::of(&directory).map_err(DumpError::Log)?;
+    let _lock = lock_shared(data_dir)?;
+    let inspection = LogInspection::open(&directory).map_err(DumpError::Log)?;
     let mut out = BufWriter::new(out);
-    for found in inspection.entries(range) {
-        let mut found = found.map_err(|source| DumpError::Io {
+    for inspected in inspection.entries(range) {
+        let mut inspected = inspected.map_err(|source| DumpError::Io {
             path: directory.clone(),
             source,
         })?;
-        found.entry.payload = convert(found.entry.payload);
-        put(&mut out, &line(found, values))?;
+        inspected.entry.payload = convert(inspected.entry.payload);
+        write_line(&mut out, &entry_line(inspected, show_values))?;
     }
     let id = |id: LogId| IdLine {
         term: id.term,
@@ -180,50 +180,50 @@ pub fn write(
         committed: inspection.committed.map(id),
         purged: inspection.purged.map(id),
     };
-    put(&mut out, &end)?;
+    write_line(&mut out, &end)?;
     out.flush().map_err(DumpError::Output)?;
     inspection.problem.map_or(Ok(()), |problem| Err(DumpError::Log(problem)))
 }
 
-fn put(out: &mut impl Write, line: &Line) -> Result<(), DumpError> {
+fn write_line(out: &mut impl Write, line: &Line) -> Result<(), DumpError> {
     serde_json::to_writer(OneLine(&mut *out), line).map_err(|error| DumpError::Output(error.into()))?;
     out.write_all(b"\n").map_err(DumpError::Output)
 }
 
-fn line(found: Inspected, values: bool) -> Line {
-    let entry = found.entry;
-    let place = Place {
+fn entry_line(inspected: InspectedEntry, show_values: bool) -> Line {
+    let entry = inspected.entry;
+    let location = EntryLocation {
         index: entry.id.index,
         term: entry.id.term,
-        segment: found.segment,
-        offset: found.offset,
-        behind_damage: found.behind_damage,
+        segment: inspected.segment,
+        offset: inspected.offset,
+        behind_damage: inspected.after_damage,
     };
     let bytes = entry.payload.len();
-    match Logged::read(entry.payload) {
-        Logged::Proposal(proposal) => Line::Command {
-            place,
-            said: Said::of(proposal, values),
+    match LoggedEntry::decode(entry.payload) {
+        LoggedEntry::Proposal(proposal) => Line::Command {
+            location,
+            command: TimedCommand::new(proposal, show_values),
         },
-        Logged::Writes(writes) => Line::Writes {
-            place,
-            writes: writes.into_iter().map(|write| Said::of(write, values)).collect(),
+        LoggedEntry::Writes(writes) => Line::Writes {
+            location,
+            writes: writes.into_iter().map(|write| TimedCommand::new(write, show_values)).collect(),
         },
-        Logged::Membership { configurations, members } => Line::Membership {
-            place,
+        LoggedEntry::Membership { configurations, members } => Line::Membership {
+            location,
             voters: configurations
                 .iter()
                 .map(|voters| voters.iter().map(u64::to_string).collect())
                 .collect(),
             members,
         },
-        Logged::Blank => Line::Blank { place },
-        Logged::Unreadable(problem) => Line::Unreadable { place, bytes, problem },
+        LoggedEntry::Blank => Line::Blank { location },
+        LoggedEntry::Unreadable(problem) => Line::Unreadable { location, bytes, problem },
     }
 }
 
 /// Keeps members from starting while the log is read; a directory without a lock file never ran.
-fn share(data_dir: &Path) -> Result<Option<File>, DumpError> {
+fn lock_shared(data_dir: &Path) -> Result<Option<File>, DumpError> {
     let path = data_dir.join("lock");
     let file = match File::open(&path) {
         Ok(file) => file,

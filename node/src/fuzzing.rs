@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use crate::{changefeed, config, http, log, peer, raft, standalone, state};
 
 /// Those that belong to no layer alone.
-const TEXTS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
+const SHARED_PARSERS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
 
 /// All of them, by name.
 pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
@@ -26,7 +26,7 @@ pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
         raft::fuzzing::PARSERS,
         changefeed::fuzzing::PARSERS,
         config::fuzzing::PARSERS,
-        TEXTS,
+        SHARED_PARSERS,
     ];
     layers.into_iter().flatten().copied()
 }
@@ -41,11 +41,11 @@ fn tenants(bytes: &[u8]) {
 /// Durations and quantities, in requests, settings and custom resources.
 fn units(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
-    if let Ok(length) = duration::milliseconds(text) {
-        assert_eq!(duration::milliseconds(&format!("{length}ms")), Ok(length));
+    if let Ok(millis) = duration::milliseconds(text) {
+        assert_eq!(duration::milliseconds(&format!("{millis}ms")), Ok(millis));
     }
     if let Ok(bytes) = quantity::parse(text) {
-        assert_eq!(quantity::parse(&quantity::text(bytes)), Ok(bytes));
+        assert_eq!(quantity::parse(&quantity::format(bytes)), Ok(bytes));
     }
 }
 
@@ -62,8 +62,8 @@ fn token(bytes: &[u8]) {
     assert!(keys.verify::<Claims>(text).is_err(), "a token that was never signed");
     if let Ok(claims) = serde_json::from_str::<&RawValue>(text) {
         let token = signer.sign(&claims);
-        let claimed = serde_json::from_str::<Claims>(text).ok();
-        assert_eq!(keys.verify::<Claims>(&token).ok(), claimed);
+        let expected = serde_json::from_str::<Claims>(text).ok();
+        assert_eq!(keys.verify::<Claims>(&token).ok(), expected);
         let _ = keys.verify::<JoinClaims>(&token);
     }
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_parser_stands_its_seeds() {
+    fn every_parser_handles_its_seed_corpus() {
         let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds");
         let mut folders = fs::read_dir(&seeds).unwrap().count();
         for (name, parse) in parsers() {

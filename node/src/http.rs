@@ -6,21 +6,21 @@
 //! The path is read as it was sent, not as axum would take it apart: a key keeps its double slashes, dot segments and trailing slashes,
 //! and `%2F` in it is a slash. So there is one handler and no router before it, and `route` is the list of resources.
 
-mod elsewhere;
+mod fallback;
 mod handle;
 mod port;
 pub mod relay;
-mod reply;
 mod request;
 mod resource;
+mod response;
 mod route;
 mod server;
 #[cfg(test)]
 mod tests;
 mod time;
 
-pub use port::Port;
+pub use port::DataPort;
 #[cfg(any(test, fuzzing))]
 pub(crate) use request::fuzzing;
-pub(crate) use server::looks;
-pub use server::{Cut, Server, serve, serve_with_members};
+pub(crate) use server::watchdog;
+pub use server::{Server, ServerAborter, serve, serve_with_members};

@@ -16,16 +16,17 @@
 mod admin_port;
 mod blank;
 mod data_port;
-mod disk_watch;
+mod disk_monitor;
+mod disk_usage;
 mod draining;
-mod duties;
 mod error;
-mod figures;
 mod joining;
-mod open;
+mod metrics;
+mod open_member;
 mod plain_ports;
 mod ports;
 mod process;
+mod provisioning;
 mod quarantined;
 mod rebuild;
 mod removed;
@@ -33,8 +34,7 @@ mod running;
 mod signals;
 mod starting;
 mod stores;
-mod temporary;
-mod used;
+mod temp_dir;
 mod write_back;
 
 use std::time::Duration;
@@ -44,60 +44,60 @@ use tokio::runtime::Handle;
 pub use error::{LifecycleError, with_sources};
 pub use signals::Signals;
 
-use crate::{config::Config, logging::Level};
+use crate::{config::Config, logging::LevelHandle};
 
 /// How long a start has to obey a signal. One that hangs in a system call is then cut off, and the next recovers as after a crash.
-const STUCK: Duration = Duration::from_secs(2);
+const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Where the member stands.
 enum State<'a> {
     Starting,
     Quarantined(quarantined::Quarantined),
-    Blank(Box<open::Open<'a>>),
-    Running(Box<open::Open<'a>>),
-    Draining(Box<open::Open<'a>>),
-    Ended,
+    Blank(Box<open_member::OpenMember<'a>>),
+    Running(Box<open_member::OpenMember<'a>>),
+    Draining(Box<open_member::OpenMember<'a>>),
+    Stopped,
 }
 
 /// Lives one life; tenants' requests run on threads of their own.
 ///
 /// # Errors
 /// When the member cannot start, or cannot go on.
-pub async fn run(config: Config, level: Level, signals: Signals, tenants: Handle) -> Result<(), LifecycleError> {
-    signals.allow(Some(STUCK));
-    let process = process::Process::start(config, tenants).await?;
+pub async fn run(config: Config, level: LevelHandle, signals: Signals, tenant_runtime: Handle) -> Result<(), LifecycleError> {
+    signals.set_grace_period(Some(STARTUP_GRACE_PERIOD));
+    let process = process::Process::start(config, tenant_runtime).await?;
     let mut state = State::Starting;
     loop {
-        signals.allow(matches!(state, State::Starting).then_some(STUCK));
+        signals.set_grace_period(matches!(state, State::Starting).then_some(STARTUP_GRACE_PERIOD));
         state = match state {
             State::Starting => tokio::select! {
                 opened = starting::open(&process) => match opened? {
-                    starting::Opened::Open(open) => State::Blank(open),
-                    starting::Opened::Quarantined(quarantined) => State::Quarantined(quarantined),
+                    starting::StartOutcome::Open(open) => State::Blank(open),
+                    starting::StartOutcome::Quarantined(quarantined) => State::Quarantined(quarantined),
                 },
                 // Nothing was promised to any caller yet.
-                () = signals.end() => State::Ended,
+                () = signals.shutdown_requested() => State::Stopped,
             },
             State::Quarantined(quarantined) => match quarantined::wait(quarantined, &process, &signals).await? {
-                quarantined::Left::Released => State::Starting,
-                quarantined::Left::Asked => State::Ended,
+                quarantined::Exit::Released => State::Starting,
+                quarantined::Exit::Shutdown => State::Stopped,
             },
             State::Blank(open) => match blank::wait(&open, &signals).await? {
-                blank::Left::Formed => State::Running(open),
-                blank::Left::Asked => State::Draining(open),
+                blank::Exit::Formed => State::Running(open),
+                blank::Exit::Shutdown => State::Draining(open),
             },
             State::Running(open) => match running::wait(&open, &level, &signals).await? {
-                running::Left::Asked => State::Draining(open),
-                running::Left::Removed => {
-                    removed::put_aside(*open, &signals).await?;
+                running::Exit::Shutdown => State::Draining(open),
+                running::Exit::Removed => {
+                    removed::reset(*open, &signals).await?;
                     State::Starting
                 }
             },
             State::Draining(open) => {
-                draining::close(*open, &signals).await?;
-                State::Ended
+                draining::drain(*open, &signals).await?;
+                State::Stopped
             }
-            State::Ended => return Ok(()),
+            State::Stopped => return Ok(()),
         };
     }
 }

@@ -28,6 +28,7 @@
 mod codec;
 mod disk;
 mod entry;
+mod entry_table;
 mod error;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
@@ -44,7 +45,6 @@ mod replay;
 mod segment;
 mod spares;
 mod state;
-mod table;
 #[cfg(all(test, tokio_unstable))]
 #[allow(clippy::unwrap_used)]
 pub(crate) mod task;
@@ -57,13 +57,13 @@ mod tests;
 
 #[cfg(test)]
 pub(crate) use disk::fake;
-pub use disk::{Directory, Disk, File};
+pub use disk::{Disk, File, RealDisk};
 pub use entry::{Entry, LogId, Vote};
+pub use entry_table::LogSize;
 pub use error::OpenError;
-pub use inspect::{Inspected, Inspection};
-pub use metrics::Metrics;
-pub use options::Options;
+pub use inspect::{InspectedEntry, LogInspection};
+pub use metrics::WalMetrics;
+pub use options::WalOptions;
 pub use read_only::ReadOnlyLog;
-pub use state::Done;
-pub use table::Size;
+pub use state::WriteCallback;
 pub use wal::Wal;

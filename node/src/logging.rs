@@ -4,8 +4,8 @@
 //! of those that were lost because standard error was not read. Absent by design: values, tokens and metadata of records, which no reader of
 //! the log may learn; and waiting for the reader.
 
-mod lines;
-mod sample;
+mod queue;
+mod sampler;
 
 use std::{
     io,
@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-pub use sample::Sample;
+pub use sampler::LogSampler;
 use tracing_subscriber::{
     Registry,
     filter::{LevelFilter, Targets},
@@ -23,22 +23,22 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-use self::lines::Lines;
-use crate::config::{LogFormat, LogLevel, Logging};
+use self::queue::LogQueue;
+use crate::config::{LogFormat, LogLevel, LoggingConfig};
 
 /// How long the process may take to say why it ends: whatever reads its log may stand still, or be on a disk that hangs.
-pub const LAST_WORDS: Duration = Duration::from_millis(200);
+pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// None before the log is started, and where the system gave it no thread.
-static LINES: OnceLock<Option<Lines>> = OnceLock::new();
+static QUEUE: OnceLock<Option<LogQueue>> = OnceLock::new();
 
 /// Changes the level while the process runs.
 #[derive(Clone, Debug)]
-pub struct Level {
+pub struct LevelHandle {
     handle: reload::Handle<Targets, Registry>,
 }
 
-impl Level {
+impl LevelHandle {
     /// From now on this level is in force.
     pub fn set(&self, level: LogLevel) {
         // The only failure is that the subscriber is gone, and then no one is there to read the difference.
@@ -47,13 +47,13 @@ impl Level {
 }
 
 /// Starts the log of this process; a second call changes nothing but the handle that it returns.
-pub fn start(logging: Logging) -> Level {
-    let Logging { level, format } = logging;
+pub fn init(logging: LoggingConfig) -> LevelHandle {
+    let LoggingConfig { level, format } = logging;
     let (layer, handle) = reload::Layer::new(filter(level));
     let registry = tracing_subscriber::registry().with(layer);
-    let lines = LINES.get_or_init(|| Lines::start(io::stderr(), lost).ok());
-    let writer = match lines {
-        Some(lines) => BoxMakeWriter::new(lines.clone()),
+    let queue = QUEUE.get_or_init(|| LogQueue::start(io::stderr(), report_lost).ok());
+    let writer = match queue {
+        Some(queue) => BoxMakeWriter::new(queue.clone()),
         None => BoxMakeWriter::new(io::stderr),
     };
     // In tests several members share one process and the first one's subscriber.
@@ -63,50 +63,50 @@ pub fn start(logging: Logging) -> Level {
             .try_init(),
         LogFormat::Text => registry.with(fmt::layer().with_ansi(false).with_writer(writer)).try_init(),
     };
-    Level { handle }
+    LevelHandle { handle }
 }
 
-fn lost(lines: u64) {
+fn report_lost(lines: u64) {
     tracing::warn!(lines, "lines of the log were lost: standard error was not read fast enough");
 }
 
 /// How many lines were lost since the start.
 pub fn lost_lines() -> u64 {
-    LINES.get().and_then(Option::as_ref).map_or(0, Lines::lost)
+    QUEUE.get().and_then(Option::as_ref).map_or(0, LogQueue::lost)
 }
 
-/// Waits until the lines so far are written, but not longer than [`LAST_WORDS`].
+/// Waits until the lines so far are written, but not longer than [`FLUSH_TIMEOUT`].
 pub fn flush() {
-    if let Some(lines) = LINES.get().and_then(Option::as_ref) {
+    if let Some(queue) = QUEUE.get().and_then(Option::as_ref) {
         // Lines that cannot be written now never will be.
-        let _ = lines.flush(LAST_WORDS);
+        let _ = queue.flush(FLUSH_TIMEOUT);
     }
 }
 
-/// Writes the lines so far and then these words to standard error, but does not wait longer than [`LAST_WORDS`] for either.
-pub fn last_words(words: String) {
+/// Writes the lines so far and then these words to standard error, but does not wait longer than [`FLUSH_TIMEOUT`] for either.
+pub fn print_fatal(message: String) {
     flush();
-    let (said, heard) = mpsc::channel::<()>();
-    let speaker = std::thread::Builder::new().name("last-words".to_owned()).spawn(move || {
-        eprintln!("{words}");
-        drop(said);
+    let (done, finished) = mpsc::channel::<()>();
+    let printer = std::thread::Builder::new().name("last-words".to_owned()).spawn(move || {
+        eprintln!("{message}");
+        drop(done);
     });
-    if speaker.is_ok() {
-        let _ = heard.recv_timeout(LAST_WORDS);
+    if printer.is_ok() {
+        let _ = finished.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
 /// openraft logs every failed request with its internal state, so it appears only at `debug` and `trace`. Changes of a peer's state and
 /// fatal errors have lines of their own.
 fn filter(level: LogLevel) -> Targets {
-    let (own, consensus) = match level {
+    let (default, openraft) = match level {
         LogLevel::Trace => (LevelFilter::TRACE, LevelFilter::TRACE),
         LogLevel::Debug => (LevelFilter::DEBUG, LevelFilter::INFO),
         LogLevel::Info => (LevelFilter::INFO, LevelFilter::OFF),
         LogLevel::Warn => (LevelFilter::WARN, LevelFilter::OFF),
         LogLevel::Error => (LevelFilter::ERROR, LevelFilter::OFF),
     };
-    Targets::new().with_default(own).with_target("openraft", consensus)
+    Targets::new().with_default(default).with_target("openraft", openraft)
 }
 
 #[cfg(test)]
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consensus_is_quieter_than_we_are() {
+    fn openraft_is_logged_only_at_debug_and_trace() {
         assert!(filter(LogLevel::Info).would_enable("kvfleet_node::lifecycle", &Severity::INFO));
         assert!(!filter(LogLevel::Info).would_enable("openraft::engine", &Severity::INFO));
         assert!(!filter(LogLevel::Info).would_enable("openraft::engine", &Severity::ERROR));

@@ -18,17 +18,17 @@ use kvfleet_node::{
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A configuration or an argument that cannot be used, as clap's own refusals.
-const USAGE: u8 = 2;
+const USAGE_EXIT_CODE: u8 = 2;
 
 fn main() -> ExitCode {
-    let signals = match Signals::catch().context("cannot listen for SIGTERM") {
+    let signals = match Signals::install().context("cannot listen for SIGTERM") {
         Ok(signals) => signals,
         Err(error) => return fail(error.as_ref()),
     };
     let (mut arguments, matches) = Arguments::from_environment();
     match arguments.subcommand.take() {
-        Some(Subcommand::Certs(certificates)) => return certs(&certificates),
-        Some(Subcommand::DumpLog(dump)) => return print_log(&dump),
+        Some(Subcommand::Certs(certificates)) => return generate_certs(&certificates),
+        Some(Subcommand::DumpLog(dump)) => return run_dump_log(&dump),
         Some(Subcommand::JoinToken(token)) => return print_join_token(&token),
         None => {}
     }
@@ -41,21 +41,21 @@ fn main() -> ExitCode {
         Ok((config, _)) => run(config, signals),
         Err(error) => {
             eprintln!("kvnode: {}", with_sources(&error));
-            ExitCode::from(USAGE)
+            ExitCode::from(USAGE_EXIT_CODE)
         }
     }
 }
 
 fn run(config: Config, signals: Signals) -> ExitCode {
-    let level = logging::start(config.logging);
+    let level = logging::init(config.logging);
     panics::install();
     let runtimes = match Runtimes::start() {
         Ok(runtimes) => runtimes,
         Err(error) => return fail(&error),
     };
-    let lived = runtimes.block_on(lifecycle::run(config, level, signals, runtimes.tenants()));
-    runtimes.end();
-    match lived {
+    let result = runtimes.block_on(lifecycle::run(config, level, signals, runtimes.tenants()));
+    runtimes.shutdown();
+    match result {
         Ok(()) => {
             logging::flush();
             ExitCode::SUCCESS
@@ -64,13 +64,13 @@ fn run(config: Config, signals: Signals) -> ExitCode {
     }
 }
 
-fn certs(arguments: &CertificateArguments) -> ExitCode {
+fn generate_certs(arguments: &CertificateArguments) -> ExitCode {
     let CertificateArguments { out, cluster_id, hosts } = arguments;
     let cluster: ClusterId = match cluster_id.as_deref().map(str::parse) {
         Some(Ok(cluster)) => cluster,
         Some(Err(error)) => {
             eprintln!("kvnode: --cluster-id: {error}");
-            return ExitCode::from(USAGE);
+            return ExitCode::from(USAGE_EXIT_CODE);
         }
         None => match data_dir::new_cluster_id() {
             Ok(cluster) => cluster,
@@ -92,19 +92,19 @@ fn print_join_token(arguments: &JoinTokenArguments) -> ExitCode {
         signing_key,
         valid_for,
     } = arguments;
-    let usage = |problem: String| {
+    let usage_error = |problem: String| {
         eprintln!("kvnode: {problem}");
-        ExitCode::from(USAGE)
+        ExitCode::from(USAGE_EXIT_CODE)
     };
     let cluster: ClusterId = match cluster_id.parse() {
         Ok(cluster) => cluster,
-        Err(error) => return usage(format!("--cluster-id: {error}")),
+        Err(error) => return usage_error(format!("--cluster-id: {error}")),
     };
     let valid_for = match kvfleet_units::duration::parse(valid_for) {
         Ok(valid_for) => valid_for,
-        Err(error) => return usage(format!("--valid-for: {error}")),
+        Err(error) => return usage_error(format!("--valid-for: {error}")),
     };
-    match join_token::make(signing_key, cluster, valid_for) {
+    match join_token::issue(signing_key, cluster, valid_for) {
         Ok(token) => {
             println!("{token}");
             ExitCode::SUCCESS
@@ -113,7 +113,7 @@ fn print_join_token(arguments: &JoinTokenArguments) -> ExitCode {
     }
 }
 
-fn print_log(arguments: &DumpLogArguments) -> ExitCode {
+fn run_dump_log(arguments: &DumpLogArguments) -> ExitCode {
     let DumpLogArguments {
         data_dir,
         from,
@@ -135,6 +135,6 @@ fn print_log(arguments: &DumpLogArguments) -> ExitCode {
 fn fail(error: &(dyn Error + 'static)) -> ExitCode {
     let reason = with_sources(error);
     tracing::error!(reason, "the process ends");
-    logging::last_words(format!("kvnode: {reason}"));
+    logging::print_fatal(format!("kvnode: {reason}"));
     ExitCode::FAILURE
 }

@@ -24,55 +24,61 @@ use std::{io, path::Path, time::Instant};
 use bytes::Bytes;
 
 pub use error::MigrationError;
-pub use step::Step;
+pub use step::MigrationStep;
 
-use self::{error::Cause, new_log::StagedLog, new_rows::Survey, old_rows::OldRows};
+use self::{error::MigrationCause, new_log::StagedLog, new_rows::RowScan, old_rows::OldRows};
 use crate::{
     data_dir::{self, DataDir},
-    log::{Inspection, ReadOnlyLog},
+    log::{LogInspection, ReadOnlyLog},
     panics,
-    storage::{FjallStores, Space, Stores as _, VolumeBudget},
+    storage::{FjallStoreManager, FsSpace, StoreManager as _, VolumeBudget},
 };
 
 /// Migrates the directory if it has format 1, or finishes an interrupted migration. `space` measures the file system. Blocks.
 ///
 /// # Errors
 /// [`MigrationError`], which says whether 0.1.0 can still use the directory.
-pub fn run(data_dir: &DataDir, space: impl Fn(&Path) -> io::Result<Space>, mut report: impl FnMut(Step)) -> Result<(), MigrationError> {
-    let (directory, begun) = (data_dir.path(), Instant::now());
+pub fn run(
+    data_dir: &DataDir,
+    space: impl Fn(&Path) -> io::Result<FsSpace>,
+    mut report: impl FnMut(MigrationStep),
+) -> Result<(), MigrationError> {
+    let (directory, started) = (data_dir.path(), Instant::now());
     let mut report = |step| {
         report(step);
         match step {
-            Step::Started => tracing::warn!(directory = %directory.display(), "migrating the data of release 0.1.0"),
+            MigrationStep::Started => tracing::warn!(directory = %directory.display(), "migrating the data of release 0.1.0"),
             _ => tracing::info!(?step, "migration step done"),
         }
     };
-    let stopped = |cause| MigrationError::stopped(directory, cause);
-    let unfinished = |cause| MigrationError::unfinished(directory, cause);
+    let stopped = |cause| MigrationError::before_commit(directory, cause);
+    let unfinished = |cause| MigrationError::after_commit(directory, cause);
     let budget = VolumeBudget::new(space(directory).ok().map(|space| space.total));
 
-    let staged = if let Some(staged) = StagedLog::left_over(data_dir) {
-        report(Step::Started);
+    let staged = if let Some(staged) = StagedLog::find_interrupted(data_dir) {
+        report(MigrationStep::Started);
         staged.refresh(budget).map_err(unfinished)?;
         staged
     } else {
         // Damaged files can make the engine panic. A release build then ends right after `on_panic`.
         let path = directory.to_owned();
         let on_panic = move |reason: &str| {
-            let error = MigrationError::stopped(&path, Cause::Panic(reason.to_owned()));
+            let error = MigrationError::before_commit(&path, MigrationCause::Panic(reason.to_owned()));
             tracing::error!(reason, "{error}");
         };
-        let prepared = panics::caught(on_panic, || prepare(data_dir, budget, &space, &mut report));
-        let prepared = prepared.unwrap_or_else(|reason| Err(Cause::Panic(reason))).map_err(stopped)?;
-        let Some(Prepared { stores, set, log }) = prepared else {
+        let prepared = panics::catch_panic(on_panic, || prepare(data_dir, budget, &space, &mut report));
+        let prepared = prepared
+            .unwrap_or_else(|reason| Err(MigrationCause::Panic(reason)))
+            .map_err(stopped)?;
+        let Some(Prepared { manager, generation, log }) = prepared else {
             return Ok(());
         };
-        stores.make_current(set).map_err(|error| unfinished(error.into()))?;
-        report(Step::Committed);
+        manager.make_current(generation).map_err(|error| unfinished(error.into()))?;
+        report(MigrationStep::Committed);
         log
     };
     staged.install(&mut report).map_err(unfinished)?;
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     tracing::warn!(seconds, "the data is migrated; release 0.1.0 cannot open it any more");
     Ok(())
 }
@@ -84,8 +90,8 @@ pub fn readable_entry(payload: Bytes) -> Bytes {
 
 /// New rows and a new log that are complete and not in use yet.
 struct Prepared {
-    stores: FjallStores,
-    set: u64,
+    manager: FjallStoreManager,
+    generation: u64,
     log: StagedLog,
 }
 
@@ -93,10 +99,10 @@ struct Prepared {
 fn prepare(
     data_dir: &DataDir,
     budget: VolumeBudget,
-    space: &impl Fn(&Path) -> io::Result<Space>,
-    report: &mut impl FnMut(Step),
-) -> Result<Option<Prepared>, Cause> {
-    let folder = data_dir.state_machine();
+    space: &impl Fn(&Path) -> io::Result<FsSpace>,
+    report: &mut impl FnMut(MigrationStep),
+) -> Result<Option<Prepared>, MigrationCause> {
+    let folder = data_dir.state_dir();
     if old_rows::has_later_layout(&folder) {
         return Ok(None);
     }
@@ -104,48 +110,50 @@ fn prepare(
         Ok(old) if old.format() == Some(old_rows::FORMAT) => old,
         Ok(old) if old.format().is_some() => return Ok(None),
         // The rows are missing or unreadable, so only the log can tell which release wrote the directory.
-        opened if has_old_entry(&data_dir.log()) => opened?,
+        opened if has_old_entry(&data_dir.log_dir()) => opened?,
         _ => return Ok(None),
     };
-    report(Step::Started);
+    report(MigrationStep::Started);
 
-    let old_log = ReadOnlyLog::open(&data_dir.log())?;
+    let old_log = ReadOnlyLog::open(&data_dir.log_dir())?;
     check_complete(data_dir.path(), &old_log, old.applied_index()?)?;
     new_log::check_same_file_system(data_dir)?;
-    let survey = Survey::of(&old)?;
+    let scan = RowScan::of(&old)?;
     // Also removes what an interrupted attempt has left, which must not count as used space.
-    let stores = FjallStores::unopened(&folder)?;
-    let needed = survey.disk_bytes() + new_log::disk_bytes(&old_log, budget);
-    let free = space(&folder).map_err(Cause::io("measure the free space of", &folder))?.free;
+    let manager = FjallStoreManager::without_opening(&folder)?;
+    let needed = scan.disk_bytes() + new_log::disk_bytes(&old_log, budget);
+    let free = space(&folder)
+        .map_err(MigrationCause::io("measure the free space of", &folder))?
+        .free;
     if free < needed {
-        return Err(Cause::NoSpace { needed, free });
+        return Err(MigrationCause::NoSpace { needed, free });
     }
-    tracing::info!(records = survey.records, needed, free, "the old data is intact");
-    report(Step::Checked);
+    tracing::info!(records = scan.records, needed, free, "the old data is intact");
+    report(MigrationStep::Checked);
 
-    let set = new_rows::write(old, &survey, &stores)?;
-    let log = StagedLog::new(data_dir, &stores.directory(set));
-    let written = new_rows::verify(&stores, set).and_then(|()| {
-        report(Step::RowsWritten);
+    let generation = new_rows::write(old, &scan, &manager)?;
+    let log = StagedLog::new(data_dir, &manager.directory(generation));
+    let written = new_rows::verify(&manager, generation).and_then(|()| {
+        report(MigrationStep::RowsWritten);
         log.write(&old_log, budget)
     });
-    written.inspect_err(|_| stores.discard(set))?;
-    report(Step::LogWritten);
-    Ok(Some(Prepared { stores, set, log }))
+    written.inspect_err(|_| manager.discard(generation))?;
+    report(MigrationStep::LogWritten);
+    Ok(Some(Prepared { manager, generation, log }))
 }
 
 /// Whether a log, damaged or not, has an entry of format 1.
 fn has_old_entry(log: &Path) -> bool {
-    Inspection::of(log).is_ok_and(|log| log.entries(0..=u64::MAX).flatten().any(|found| entry::is_old(&found.entry.payload)))
+    LogInspection::open(log).is_ok_and(|log| log.entries(0..=u64::MAX).flatten().any(|found| entry::is_old(&found.entry.payload)))
 }
 
 /// Checks that rows and log together hold the whole state, by the rules with which a member starts.
-fn check_complete(directory: &Path, log: &ReadOnlyLog, applied: Option<u64>) -> Result<(), Cause> {
+fn check_complete(directory: &Path, log: &ReadOnlyLog, applied: Option<u64>) -> Result<(), MigrationCause> {
     if log.vote().is_none() && log.last().is_none() && (applied.is_some() || data_dir::was_member(directory)) {
-        return Err(Cause::LogLost);
+        return Err(MigrationCause::LogLost);
     }
     match log.purged() {
-        Some(purged) if applied < Some(purged.index) => Err(Cause::RowsBehind { purged: purged.index }),
+        Some(purged) if applied < Some(purged.index) => Err(MigrationCause::RowsBehind { purged: purged.index }),
         _ => Ok(()),
     }
 }

@@ -10,23 +10,23 @@ use std::{
 
 use crate::logging;
 
-type Note = Box<dyn FnOnce(&str)>;
+type Callback = Box<dyn FnOnce(&str)>;
 
 thread_local! {
     /// Whether panics of this thread are caught, and what is to be done at the first.
-    static CAUGHT: RefCell<(bool, Option<Note>)> = const { RefCell::new((false, None)) };
+    static CATCHING: RefCell<(bool, Option<Callback>)> = const { RefCell::new((false, None)) };
 }
 
 /// From now on. Called once, before there are threads.
 pub fn install() {
-    let print = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        let (caught, note) = CAUGHT.with_borrow_mut(|caught| (caught.0, caught.1.take()));
-        if caught {
+        let (is_caught, on_panic) = CATCHING.with_borrow_mut(|is_caught| (is_caught.0, is_caught.1.take()));
+        if is_caught {
             let reason = reason(panic);
             tracing::warn!(reason, "a library gave up on a file");
-            if let Some(note) = note {
-                note(&reason);
+            if let Some(on_panic) = on_panic {
+                on_panic(&reason);
             }
             // Where panics do not unwind, the process ends when this returns.
             logging::flush();
@@ -34,11 +34,11 @@ pub fn install() {
         }
         // Printing may wait for whatever reads standard error, and a member that panicked must not stay.
         let _ = std::thread::Builder::new().name("abort".to_owned()).spawn(|| {
-            std::thread::sleep(2 * logging::LAST_WORDS);
+            std::thread::sleep(2 * logging::FLUSH_TIMEOUT);
             std::process::abort()
         });
         logging::flush();
-        print(panic);
+        default_hook(panic);
         std::process::abort();
     }));
 }
@@ -47,14 +47,14 @@ fn reason(panic: &PanicHookInfo<'_>) -> String {
     let payload = panic.payload_as_str().unwrap_or("it does not say why");
     panic
         .location()
-        .map_or_else(|| payload.to_owned(), |place| format!("{payload} ({place})"))
+        .map_or_else(|| payload.to_owned(), |location| format!("{payload} ({location})"))
 }
 
 /// What `open` gives, or that it panicked; `note` hears of that first. What it had in hand is lost with it.
-pub(crate) fn caught<T>(note: impl FnOnce(&str) + 'static, open: impl FnOnce() -> T) -> Result<T, String> {
-    CAUGHT.set((true, Some(Box::new(note))));
-    let outcome = catch_unwind(AssertUnwindSafe(open));
-    CAUGHT.set((false, None));
+pub(crate) fn catch_panic<T>(on_panic: impl FnOnce(&str) + 'static, work: impl FnOnce() -> T) -> Result<T, String> {
+    CATCHING.set((true, Some(Box::new(on_panic))));
+    let outcome = catch_unwind(AssertUnwindSafe(work));
+    CATCHING.set((false, None));
     outcome.map_err(|payload| {
         let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| payload.downcast_ref::<String>().cloned())

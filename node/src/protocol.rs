@@ -1,6 +1,6 @@
 //! HTTP conventions shared by all ports: problem documents, JSON bodies and content negotiation.
 
 pub(crate) mod accept;
-pub(crate) mod caller;
 pub(crate) mod json;
+pub(crate) mod legacy_client;
 pub mod problem;

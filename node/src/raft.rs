@@ -8,7 +8,6 @@
 //! cannot be known is said to be unknown rather than left to a deadline.
 
 mod core;
-mod elsewhere;
 mod engine;
 mod error;
 mod evict;
@@ -16,33 +15,34 @@ mod group;
 mod leadership;
 mod logged_entry;
 mod lru;
+mod maintenance;
 mod membership;
 mod network;
 mod parts;
 mod read;
-mod serve;
+mod remote_history;
+mod service;
 mod settings;
 mod snapshot;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
-mod upkeep;
 mod write;
 
-pub use elsewhere::{Begin, Lacking};
 #[cfg(any(test, fuzzing))]
 pub(crate) use engine::encoding::fuzzing;
-pub use engine::encoding::{Admission, Barrier, Change, JoinAnswer, JoinRequest, ReleaseAnswer, ReleaseRequest};
-pub use error::{InitializeError, MembershipError, MembershipRefusal, NotEverywhere, ProposeError, ReadError, StartError, TransferError};
+pub use engine::encoding::{Barrier, JoinCredential, JoinRequest, JoinResponse, MemberChange, ReleaseRequest, ReleaseResponse};
+pub use error::{InitializeError, MembershipError, MembershipRefusal, NotFullyApplied, ProposeError, ReadError, StartError, TransferError};
 pub use group::Group;
 pub use leadership::{disk_stall::Stall, status::GroupStatus};
-pub use logged_entry::{Logged, membership_payload};
+pub use logged_entry::{LoggedEntry, membership_payload};
 pub use membership::{
-    ask_group::{AskGroupError, join, release},
-    join::Gatekeeper,
+    client::{ContactError, join, release},
+    join::JoinTokenVerifier,
     rebuild::force_single_voter,
 };
 pub use read::point::ReadPoint;
+pub use remote_history::{HistoryQuery, HistoryStart};
 pub use settings::GroupSettings;
 pub use snapshot::transfers::SnapshotCounters;
-pub use write::inflow::Cost;
+pub use write::forward_budget::ForwardCost;

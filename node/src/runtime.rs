@@ -13,7 +13,7 @@ pub(crate) mod simulated;
 mod threads;
 
 #[cfg(not(all(test, tokio_unstable)))]
-pub(crate) use machine::{at_home, blocking, spawn, thread, wall_ms};
+pub(crate) use machine::{blocking, run_on_raft, spawn, thread, wall_ms};
 #[cfg(all(test, tokio_unstable))]
-pub(crate) use simulated::{at_home, blocking, spawn, thread, wall_ms};
+pub(crate) use simulated::{blocking, run_on_raft, spawn, thread, wall_ms};
 pub use threads::Runtimes;

@@ -8,26 +8,27 @@
 //! The rows are not fsynced batch by batch. `applied` is part of each batch, so after a power cut rows and `applied` go back together
 //! and the log replays the rest; the log may drop entries only after [`Machine::persist`].
 
+mod batch;
 mod change;
 mod checkpoint;
 pub mod codec;
 mod command;
+mod committed;
 mod digest;
-mod draft;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
-mod input;
 mod join_tokens;
 pub(crate) mod keys;
 mod level;
 mod list;
 mod machine;
-mod maintain;
+mod maintenance;
 pub(crate) mod meta;
-mod moment;
+mod op_time;
 mod operation;
 mod overlay;
+mod publisher;
 mod ranges;
 mod record;
 mod refusal;
@@ -42,41 +43,40 @@ mod tests;
 mod tombstone;
 mod usage;
 mod view;
-mod views;
 mod write;
 
-pub use change::{Change, ChangeCounts, ChangeKind, Changes, Keeper};
+pub use change::{Change, ChangeBatch, ChangeCounts, ChangeKind, ChangeSink};
 pub use checkpoint::Checkpoint;
 pub use codec::DecodeError;
 pub use command::{Command, Proposal};
+pub use committed::{CommittedEntry, EntryBody};
 pub use digest::Digest;
-pub use input::{Body, Input};
-pub use level::{Level, Supported};
-pub use list::End;
-pub(crate) use list::{each as each_element, text_limit as list_text_limit};
+pub use level::{Level, LevelSupport};
+pub use list::ListEnd;
+pub(crate) use list::{for_each as each_element, text_limit as list_text_limit};
 pub use machine::Machine;
-pub use maintain::Bound;
-pub use meta::Applied;
+pub use maintenance::WorkLimit;
+pub use meta::EntryId;
 pub(crate) use operation::checks;
-pub(crate) use operation::number;
+pub(crate) use operation::parse_counter;
 pub use operation::{
-    Add, Counted, Delete, Deletion, Done, Listed, NewValue, Operation, Pop, Push, Put, Timed, Update, Written,
+    Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutResult, Timed, Update,
     checks::{Condition, Ttl},
 };
-pub use ranges::RangeDeleted;
-pub use record::{Header, INLINE_BYTES, Kind, Record, ValuePlace};
+pub use publisher::{Stopped, Views};
+pub use ranges::RangeProgress;
+pub use record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation};
 pub use refusal::Refusal;
 pub use request_id::RequestId;
-pub use response::{Answer, Part, Response};
-pub(crate) use tenants::commands::first_limits;
+pub use response::{OpOutcome, Response, WritePart};
+pub(crate) use tenants::commands::first_level_limits;
 pub use tenants::{Tenant, TenantId};
 pub(crate) use usage::encode_usage;
 pub use view::{
     View,
-    expired::Expired,
-    idle::{Room, Stocked},
-    ranges::{Hidden, Left},
-    scan::{Collect, Ended, Reached, ScanLimits, ScanRange},
+    eviction::{Capacity, RecordStat},
+    expired::ExpiredKeys,
+    ranges::{HiddenKeys, RangeBacklog},
+    scan::{PageEnd, PageSink, ScanLimits, ScanPosition, ScanRange},
 };
-pub use views::{Stopped, Views};
 pub use write::{Check, Otherwise, Write};

@@ -5,34 +5,34 @@
 //! batch is being written: fjall 3.1 shows parts of it then, so a reader is opened between batches and lives on unchanged.
 
 mod budget;
-mod calls;
-mod counted;
+mod bulk_load;
 mod durable;
 mod engine;
 mod error;
 mod fjall_store;
-mod flush_watch;
+mod flush_monitor;
 mod format;
 mod free_space;
 mod generations;
+mod io_tracker;
 mod keyspace;
-mod loading;
 mod maintenance;
 mod open_keyspaces;
 mod reclaim;
 mod row_cache;
 mod store;
+mod tracked_reader;
 mod tree_usage;
 
 pub use budget::VolumeBudget;
-pub use calls::{Call, Calls};
-pub(crate) use counted::Counted;
 pub use error::{StoreError, is_full};
 pub use fjall_store::FjallStore;
-pub use flush_watch::{FlushFigures, FlushWatch, Looking};
+pub use flush_monitor::{FlushMonitor, FlushMonitorGuard, FlushStats};
 pub use format::{FORMAT, FORMAT_KEY, check as check_format};
-pub use free_space::{Space, space};
-pub use generations::FjallStores;
+pub use free_space::{FsSpace, fs_space};
+pub use generations::FjallStoreManager;
+pub use io_tracker::{IoTracker, PendingIo};
 pub use keyspace::{Keyspace, PerKeyspace};
 pub use maintenance::{Maintenance, MaintenanceGuard};
-pub use store::{Direction, Incoming, KeyRange, NoReader, Reader, Row, Rows, Store, Stores, Write};
+pub use store::{BulkLoader, Direction, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager};
+pub(crate) use tracked_reader::TrackedReader;

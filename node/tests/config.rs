@@ -44,7 +44,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
 ];
 
 /// The flag and the variable of a field: `--cluster-id` and `KVNODE_CLUSTER_ID` are `clusterId`.
-fn spellings(field: &str) -> (String, String) {
+fn flag_and_variable(field: &str) -> (String, String) {
     let mut words = String::new();
     for letter in field.chars() {
         if letter.is_ascii_uppercase() {
@@ -57,7 +57,7 @@ fn spellings(field: &str) -> (String, String) {
 }
 
 /// What a member of a cluster cannot do without.
-const BASE: &[(&str, &str)] = &[
+const REQUIRED: &[(&str, &str)] = &[
     ("clusterId", "00000000-0000-4000-8000-000000000001"),
     ("name", "base"),
     ("dataDir", "/base/data"),
@@ -66,10 +66,10 @@ const BASE: &[(&str, &str)] = &[
 ];
 
 /// Runs `kvnode --print-config` with a file of the base fields but those in `file`, which replaces and adds, plus variables and flags.
-fn kvnode(file: &[(&str, &str)], variables: &[(&str, &str)], flags: &[String]) -> Output {
+fn print_config(file: &[(&str, &str)], variables: &[(&str, &str)], flags: &[String]) -> Output {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("node.yaml");
-    let base = BASE.iter().filter(|(field, _)| !file.iter().any(|(other, _)| other == field));
+    let base = REQUIRED.iter().filter(|(field, _)| !file.iter().any(|(other, _)| other == field));
     let lines = base
         .chain(file)
         .map(|(field, value)| format!("{field}: {value:?}\n"))
@@ -86,7 +86,7 @@ fn kvnode(file: &[(&str, &str)], variables: &[(&str, &str)], flags: &[String]) -
 }
 
 /// The line of a field that was accepted.
-fn shown(output: &Output, field: &str) -> String {
+fn printed_value(output: &Output, field: &str) -> String {
     assert!(output.status.success(), "{field}: {output:?}");
     let text = String::from_utf8_lossy(&output.stdout);
     let line = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(": "));
@@ -94,40 +94,40 @@ fn shown(output: &Output, field: &str) -> String {
 }
 
 /// What the program says when it refuses to start with these settings.
-fn refusal(output: &Output) -> String {
+fn error_message(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(2), "accepted: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 /// covers rows 40, 94
 #[test]
-fn every_setting_can_come_from_flag_variable_and_file() {
+fn every_setting_is_read_from_flag_variable_and_file() {
     for (field, good, _) in SETTINGS {
-        let (flag, variable) = spellings(field);
+        let (flag, variable) = flag_and_variable(field);
         // It lets any reader into the group.
         let printed = if *field == "joinToken" { "(hidden)" } else { good };
-        let from_file = shown(&kvnode(&[(field, good)], &[], &[]), field);
+        let from_file = printed_value(&print_config(&[(field, good)], &[], &[]), field);
         assert!(from_file.starts_with(&format!("\"{printed}\"  # file ")), "{from_file}");
-        let from_variable = shown(&kvnode(&[], &[(&variable, good)], &[]), field);
+        let from_variable = printed_value(&print_config(&[], &[(&variable, good)], &[]), field);
         assert_eq!(from_variable, format!("\"{printed}\"  # variable {variable}"));
-        let from_flag = shown(&kvnode(&[], &[], &[format!("{flag}={good}")]), field);
+        let from_flag = printed_value(&print_config(&[], &[], &[format!("{flag}={good}")]), field);
         assert_eq!(from_flag, format!("\"{printed}\"  # flag {flag}"));
     }
 }
 
 /// covers row 40
 #[test]
-fn a_bad_value_ends_the_program_with_the_fields_name() {
+fn invalid_value_error_names_the_field() {
     for (field, _, bad) in SETTINGS {
         let Some(bad) = bad else { continue };
-        let (flag, variable) = spellings(field);
-        let ways = [
-            kvnode(&[(field, bad)], &[], &[]),
-            kvnode(&[], &[(&variable, bad)], &[]),
-            kvnode(&[], &[], &[format!("{flag}={bad}")]),
+        let (flag, variable) = flag_and_variable(field);
+        let outputs = [
+            print_config(&[(field, bad)], &[], &[]),
+            print_config(&[], &[(&variable, bad)], &[]),
+            print_config(&[], &[], &[format!("{flag}={bad}")]),
         ];
-        for output in ways {
-            let message = refusal(&output);
+        for output in outputs {
+            let message = error_message(&output);
             assert!(message.starts_with(&format!("kvnode: {field}: {bad:?} (")), "{field}: {message}");
             assert!(!message.contains("panicked"), "{message}");
         }
@@ -135,9 +135,9 @@ fn a_bad_value_ends_the_program_with_the_fields_name() {
 }
 
 #[test]
-fn the_flag_wins_over_the_variable_over_the_file() {
+fn flag_overrides_variable_overrides_file() {
     let flags = ["--shard".to_owned(), "3".to_owned()];
-    let shard = |file: &[_], variables: &[_], flags: &[_]| shown(&kvnode(file, variables, flags), "shard");
+    let shard = |file: &[_], variables: &[_], flags: &[_]| printed_value(&print_config(file, variables, flags), "shard");
     let (file, variable) = ([("shard", "1")], [("KVNODE_SHARD", "2")]);
     assert_eq!(shard(&file, &variable, &flags), "\"3\"  # flag --shard");
     assert_eq!(shard(&file, &variable, &[]), "\"2\"  # variable KVNODE_SHARD");
@@ -146,36 +146,36 @@ fn the_flag_wins_over_the_variable_over_the_file() {
 }
 
 #[test]
-fn what_is_unknown_is_named() {
-    let message = refusal(&kvnode(&[("dataDirectory", "/x")], &[], &[]));
+fn unknown_setting_is_named_in_error() {
+    let message = error_message(&print_config(&[("dataDirectory", "/x")], &[], &[]));
     assert!(message.contains("unknown field `dataDirectory`"), "{message}");
-    let message = refusal(&kvnode(&[], &[], &["--data-directory=/x".to_owned()]));
+    let message = error_message(&print_config(&[], &[], &["--data-directory=/x".to_owned()]));
     assert!(message.contains("--data-directory"), "{message}");
 }
 
-fn with_file(path: &Path) -> Output {
+fn run_with_config(path: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvnode"));
     command.env_clear().arg("--config").arg(path).output().expect("starts")
 }
 
 #[test]
-fn what_is_missing_is_named_with_its_three_spellings() {
-    for (field, _) in BASE {
+fn missing_setting_error_names_field_and_variable() {
+    for (field, _) in REQUIRED {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("node.yaml");
-        let lines = BASE
+        let lines = REQUIRED
             .iter()
             .filter(|(other, _)| other != field)
             .map(|(field, value)| format!("{field}: {value}\n"));
         std::fs::write(&path, lines.collect::<String>()).expect("written");
-        let message = refusal(&with_file(&path));
+        let message = error_message(&run_with_config(&path));
         let named = message.starts_with(&format!("kvnode: {field}: is required"));
         assert!(named && message.contains("KVNODE_"), "{message}");
     }
 }
 
 #[test]
-fn what_does_not_go_together_is_explained() {
+fn conflicting_settings_are_explained() {
     let cases: &[(&[(&str, &str)], &str)] = &[
         (&[("listen", "0.0.0.0:7400")], "both listen on the same address"),
         (&[("bootstrap", "true")], "needs --members"),
@@ -194,20 +194,20 @@ fn what_does_not_go_together_is_explained() {
         (&[("dev", "true")], "clusterId: does not go together with dev"),
     ];
     for (file, expected) in cases {
-        let message = refusal(&kvnode(file, &[], &[]));
+        let message = error_message(&print_config(file, &[], &[]));
         assert!(message.contains(expected), "{file:?}: {message}");
     }
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_named() {
-    let message = refusal(&with_file(Path::new("/nonexistent/node.yaml")));
+fn unreadable_config_file_is_named_in_error() {
+    let message = error_message(&run_with_config(Path::new("/nonexistent/node.yaml")));
     assert!(message.contains("/nonexistent/node.yaml"), "{message}");
 }
 
 /// covers row 77
 #[test]
-fn the_reference_page_is_up_to_date() {
+fn flag_reference_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/node-flags.md");
     let page = kvfleet_node::config::markdown();
     if std::env::var_os("KVNODE_BLESS").is_some() {

@@ -15,18 +15,18 @@ use kvfleet_api::{
 };
 use kvfleet_node::{
     dump_log::{self, DumpError},
-    log::{Done, Entry, LogId, OpenError, Options, Vote, Wal},
-    state::{Bound, Check, Command, Condition, Delete, Kind, Operation, Proposal, Put, TenantId, Ttl, Write},
+    log::{Entry, LogId, OpenError, Vote, Wal, WalOptions, WriteCallback},
+    state::{Check, Command, Condition, Delete, Kind, Operation, Proposal, Put, TenantId, Ttl, WorkLimit, Write},
 };
 
-fn wait(request: impl FnOnce(Done)) {
+fn wait(request: impl FnOnce(WriteCallback)) {
     let (sender, receiver) = mpsc::channel();
-    request(Box::new(move |outcome| drop(sender.send(outcome))));
+    request(Box::new(move |result| drop(sender.send(result))));
     receiver.recv().expect("the log answers").expect("the log writes");
 }
 
 fn put(key: &str, value: &'static [u8], kind: Kind, ttl: Ttl, condition: Condition) -> Command {
-    Command::one(
+    Command::single(
         TenantId(1),
         Operation::Put(Put {
             key: key.to_owned(),
@@ -70,7 +70,7 @@ fn commands() -> Vec<Command> {
         put("text", b"hello", Kind::String, Ttl::Default, Condition::None),
         put("json", br#"{"a":1}"#, Kind::Json, Ttl::For(60_000), Condition::Revision(42)),
         put("bytes", &[0, 255], Kind::Bytes, Ttl::Until(1_800_000_000_000), Condition::Absent),
-        Command::one(TenantId(1), delete("text", Condition::Present)),
+        Command::single(TenantId(1), delete("text", Condition::Present)),
         Command::Write(Write {
             tenant: TenantId(1),
             request: None,
@@ -83,8 +83,8 @@ fn commands() -> Vec<Command> {
             otherwise: None,
             victims: vec!["c".to_owned()],
         }),
-        Command::Sweep { limit: Bound::STEP },
-        Command::Reap { limit: Bound::STEP },
+        Command::Sweep { limit: WorkLimit::STEP },
+        Command::Reap { limit: WorkLimit::STEP },
         Command::ReleaseTenant {
             name: name(),
             uid: "u-1".to_owned(),
@@ -113,17 +113,17 @@ fn membership() -> Bytes {
 
 /// A log with one entry of every kind, each in a group of its own.
 fn write_log(data_dir: &Path) {
-    let wal = Wal::open(&data_dir.join("raft"), Options::default()).expect("a new log");
-    let stamped = |(step, command)| {
+    let wal = Wal::open(&data_dir.join("raft"), WalOptions::default()).expect("a new log");
+    let encode = |(step, command)| {
         Proposal {
-            stamp_ms: 1_700_000_000_000 + step as u64,
+            time_ms: 1_700_000_000_000 + step as u64,
             command,
         }
         .encode()
     };
     let payloads = [membership(), Bytes::new()]
         .into_iter()
-        .chain(commands().into_iter().enumerate().map(stamped))
+        .chain(commands().into_iter().enumerate().map(encode))
         .chain([Bytes::from_static(&[0x7f, 1])]);
     let vote = Vote {
         term: 1,
@@ -142,10 +142,10 @@ fn write_log(data_dir: &Path) {
     wal.close().expect("closed");
 }
 
-fn dump(data_dir: &Path, range: std::ops::RangeInclusive<u64>, values: bool) -> (String, Result<(), DumpError>) {
+fn dump(data_dir: &Path, range: std::ops::RangeInclusive<u64>, show_values: bool) -> (String, Result<(), DumpError>) {
     let mut out = Vec::new();
-    let outcome = dump_log::write(data_dir, range, values, std::convert::identity, &mut out);
-    (String::from_utf8(out).unwrap(), outcome)
+    let result = dump_log::write(data_dir, range, show_values, std::convert::identity, &mut out);
+    (String::from_utf8(out).unwrap(), result)
 }
 
 fn indexes(lines: &str) -> Vec<(u64, bool)> {
@@ -157,11 +157,11 @@ fn indexes(lines: &str) -> Vec<(u64, bool)> {
 
 /// covers row 39
 #[test]
-fn every_kind_of_entry_has_its_line() {
+fn every_entry_kind_matches_golden_output() {
     let directory = tempfile::tempdir().unwrap();
     write_log(directory.path());
-    let (lines, outcome) = dump(directory.path(), 0..=u64::MAX, true);
-    outcome.expect("the log is whole");
+    let (lines, result) = dump(directory.path(), 0..=u64::MAX, true);
+    result.expect("the log is whole");
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/dump-log.ndjson");
     if std::env::var_os("KVNODE_BLESS").is_some() {
         std::fs::write(&golden, &lines).unwrap();
@@ -177,21 +177,21 @@ fn every_kind_of_entry_has_its_line() {
 }
 
 #[test]
-fn a_range_is_a_range() {
+fn output_is_limited_to_the_range() {
     let directory = tempfile::tempdir().unwrap();
     write_log(directory.path());
-    let found = |range| indexes(&dump(directory.path(), range, false).0);
-    assert_eq!(found(3..=5), [(3, false), (4, false), (5, false)]);
-    assert_eq!(found(RANGE_UPSIDE_DOWN), []);
-    assert_eq!(found(100..=200), []);
+    let dumped = |range| indexes(&dump(directory.path(), range, false).0);
+    assert_eq!(dumped(3..=5), [(3, false), (4, false), (5, false)]);
+    assert_eq!(dumped(REVERSED_RANGE), []);
+    assert_eq!(dumped(100..=200), []);
 }
 
 #[allow(clippy::reversed_empty_ranges, reason = "what a user may write")]
-const RANGE_UPSIDE_DOWN: std::ops::RangeInclusive<u64> = 5..=3;
+const REVERSED_RANGE: std::ops::RangeInclusive<u64> = 5..=3;
 
 /// covers rows 39, 111
 #[test]
-fn a_damaged_log_is_printed_with_the_place_of_the_damage() {
+fn damaged_log_is_printed_with_damage_location() {
     let directory = tempfile::tempdir().unwrap();
     write_log(directory.path());
     let offset = {
@@ -208,28 +208,28 @@ fn a_damaged_log_is_printed_with_the_place_of_the_damage() {
     bytes[offset as usize + 30] ^= 0x40;
     std::fs::write(&segment, &bytes).unwrap();
 
-    let (lines, outcome) = dump(directory.path(), 0..=u64::MAX, false);
-    let wanted: Vec<(u64, bool)> = (0..4)
+    let (lines, result) = dump(directory.path(), 0..=u64::MAX, false);
+    let expected: Vec<(u64, bool)> = (0..4)
         .map(|index| (index, false))
         .chain((5..14).map(|index| (index, true)))
         .collect();
-    assert_eq!(indexes(&lines), wanted, "all but entry 4");
-    let Err(DumpError::Log(OpenError::Damaged { file, offset: byte, .. })) = outcome else {
-        panic!("damage, not {outcome:?}");
+    assert_eq!(indexes(&lines), expected, "all but entry 4");
+    let Err(DumpError::Log(OpenError::Damaged { file, offset: byte, .. })) = result else {
+        panic!("damage, not {result:?}");
     };
     assert_eq!((Path::new(&file), byte), (segment.as_path(), offset));
     assert_eq!(std::fs::read(&segment).unwrap(), bytes, "reading changes nothing");
 }
 
 #[test]
-fn a_directory_in_use_and_one_without_a_log_are_refused() {
+fn locked_directory_and_missing_log_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
-    let (_, outcome) = dump(directory.path(), 0..=1, false);
-    assert!(matches!(outcome, Err(DumpError::NoLog { .. })), "{outcome:?}");
+    let (_, result) = dump(directory.path(), 0..=1, false);
+    assert!(matches!(result, Err(DumpError::NoLog { .. })), "{result:?}");
     write_log(directory.path());
     let lock = std::fs::File::create(directory.path().join("lock")).unwrap();
     lock.lock().unwrap();
-    let (lines, outcome) = dump(directory.path(), 0..=1, false);
-    assert!(matches!(outcome, Err(DumpError::InUse { .. })), "{outcome:?}");
+    let (lines, result) = dump(directory.path(), 0..=1, false);
+    assert!(matches!(result, Err(DumpError::InUse { .. })), "{result:?}");
     assert_eq!(lines, "");
 }

@@ -16,28 +16,28 @@ use crate::{
 };
 
 /// Definitions that were applied a moment ago are not published yet, and an operator that has just started holds no Lease yet.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(250);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// That the API server knows every field that this operator reads and writes. It drops the others, among them what the operator records
 /// so as not to take a step twice. Newer definitions pass.
 ///
 /// # Errors
-/// [`Error::Waits`] names fields that are missing; [`Error::Kubernetes`].
-pub async fn definitions(client: &Client, patience: Duration) -> Result<(), Error> {
-    let own = definition::all();
-    within(patience, async || {
+/// [`Error::Pending`] names fields that are missing; [`Error::Kubernetes`].
+pub async fn crds(client: &Client, timeout: Duration) -> Result<(), Error> {
+    let expected = definition::all();
+    retry_for(timeout, async || {
         let served = served_schemas(client).await?;
         let mut missing = Vec::new();
-        for definition in &own {
+        for definition in &expected {
             let kind = definition.pointer("/spec/names/kind").and_then(Value::as_str).unwrap_or_default();
             let schema = served.pointer(&format!("/components/schemas/dev.kvfleet.{VERSION}.{kind}"));
-            compare(definition::schema(definition), schema, kind, &mut missing);
+            find_missing(definition::schema(definition), schema, kind, &mut missing);
         }
         if missing.is_empty() {
             return Ok(());
         }
-        Err(Error::Waits(format!(
+        Err(Error::Pending(format!(
             "the CustomResourceDefinitions are missing or older than this operator: upgrade the release that installs them (crds.install), \
              or run `kubectl apply --server-side --force-conflicts -f crds/generated` of this version. They lack {}",
             missing.join(", ")
@@ -49,26 +49,26 @@ pub async fn definitions(client: &Client, patience: Duration) -> Result<(), Erro
 /// That the definitions fit, that the account may read both kinds wherever it works, and that a replica renews the Lease.
 ///
 /// # Errors
-/// [`Error::Waits`] says what is not so; [`Error::Kubernetes`].
-pub async fn installation(client: &Client, config: &Config, patience: Duration) -> Result<(), Error> {
-    definitions(client, patience).await?;
-    let one = ListParams::default().limit(1);
-    for scope in Scope::of(&config.watch_namespaces) {
+/// [`Error::Pending`] says what is not so; [`Error::Kubernetes`].
+pub async fn installation(client: &Client, config: &Config, timeout: Duration) -> Result<(), Error> {
+    crds(client, timeout).await?;
+    let limit_one = ListParams::default().limit(1);
+    for scope in Scope::from_namespaces(&config.watch_namespaces) {
         let (clusters, tenants): (Api<KvCluster>, Api<Tenant>) = (scope.api(client), scope.api(client));
-        clusters.list_metadata(&one).await.map_err(Error::kubernetes("list KvClusters"))?;
-        tenants.list_metadata(&one).await.map_err(Error::kubernetes("list Tenants"))?;
+        clusters.list_metadata(&limit_one).await.map_err(Error::kubernetes("list KvClusters"))?;
+        tenants.list_metadata(&limit_one).await.map_err(Error::kubernetes("list Tenants"))?;
     }
     let (namespace, name) = (&config.namespace, &config.lease_name);
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
-    let renewed = async || {
+    let renew_time = async || {
         let lease = leases.get_opt(name).await.map_err(Error::kubernetes("read the Lease"))?;
         Ok::<_, Error>(lease.and_then(|lease| lease.spec?.renew_time))
     };
     // A change, not an age: the clocks of two nodes may differ.
-    let before = renewed().await?;
-    within(patience.max(config.lease_duration), async || match renewed().await? {
+    let before = renew_time().await?;
+    retry_for(timeout.max(config.lease_duration), async || match renew_time().await? {
         now @ Some(_) if now != before => Ok(()),
-        _ => Err(Error::Waits(format!(
+        _ => Err(Error::Pending(format!(
             "no operator renews the Lease {namespace}/{name}: look at the pods of the Deployment {name} and their logs"
         ))),
     })
@@ -82,39 +82,39 @@ async fn served_schemas(client: &Client) -> Result<Value, Error> {
     let request = hyper::Request::get(format!("/openapi/v3/apis/{GROUP}/{VERSION}")).body(Vec::new());
     match client.request(request.expect("a constant path is a valid request")).await {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Value::Null),
-        answer => answer.map_err(Error::kubernetes(
+        response => response.map_err(Error::kubernetes(
             "read the OpenAPI document (the chart's crds.check: false skips this)",
         )),
     }
 }
 
 /// Adds the paths of the outermost fields of `own` that are not served.
-fn compare(own: &Value, served: Option<&Value>, path: &str, missing: &mut Vec<String>) {
+fn find_missing(expected: &Value, served: Option<&Value>, path: &str, missing: &mut Vec<String>) {
     let Some(served) = served else {
         return missing.push(path.to_owned());
     };
-    for (name, field) in own.get("properties").and_then(Value::as_object).into_iter().flatten() {
+    for (name, field) in expected.get("properties").and_then(Value::as_object).into_iter().flatten() {
         let found = served.get("properties").and_then(|fields| fields.get(name));
-        compare(field, found, &format!("{path}.{name}"), missing);
+        find_missing(field, found, &format!("{path}.{name}"), missing);
     }
-    if let Some(items) = own.get("items") {
-        compare(items, served.get("items"), &format!("{path}[]"), missing);
+    if let Some(items) = expected.get("items") {
+        find_missing(items, served.get("items"), &format!("{path}[]"), missing);
     }
 }
 
-async fn within(patience: Duration, attempt: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
-    let begun = Instant::now();
+async fn retry_for(timeout: Duration, attempt: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
+    let start = Instant::now();
     loop {
-        let silent = |_| {
-            Err(Error::Waits(
+        let timed_out = |_| {
+            Err(Error::Pending(
                 "the API server does not answer: check the network policies of this namespace".to_owned(),
             ))
         };
-        match tokio::time::timeout(PATIENCE, attempt()).await.unwrap_or_else(silent) {
-            Err(error) if begun.elapsed() < patience => tracing::debug!(error = %chain(&error), "not yet"),
-            ended => return ended,
+        match tokio::time::timeout(TIMEOUT, attempt()).await.unwrap_or_else(timed_out) {
+            Err(error) if start.elapsed() < timeout => tracing::debug!(error = %chain(&error), "not yet"),
+            result => return result,
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -123,16 +123,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_definition_is_found_out_and_a_newer_one_passes() {
+    fn older_crd_fails_and_newer_crd_passes() {
         let [cluster, _] = definition::all();
         let newer = definition::schema(&cluster);
         let mut older = newer.clone();
         let shard = older.pointer_mut("/properties/status/properties/shards/items/properties").unwrap();
         shard.as_object_mut().unwrap().remove("formation");
         let mut missing = Vec::new();
-        compare(&older, Some(newer), "KvCluster", &mut missing);
+        find_missing(&older, Some(newer), "KvCluster", &mut missing);
         assert!(missing.is_empty());
-        compare(newer, Some(&older), "KvCluster", &mut missing);
+        find_missing(newer, Some(&older), "KvCluster", &mut missing);
         assert_eq!(missing, ["KvCluster.status.shards[].formation"]);
     }
 }

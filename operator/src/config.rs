@@ -16,7 +16,7 @@ pub const LEASE_SECONDS: RangeInclusive<u64> = 2..=300;
 pub struct Arguments {
     /// What every command takes.
     #[command(flatten)]
-    pub common: Common,
+    pub common: CommonArguments,
     /// What `run` takes; here because `run` is the default and its flags must work without the word.
     #[command(flatten)]
     pub run: RunArguments,
@@ -49,7 +49,7 @@ pub enum Command {
 
 /// What every command takes.
 #[derive(Clone, Debug, Args)]
-pub struct Common {
+pub struct CommonArguments {
     /// The namespaces to work in. Default: all.
     #[arg(long, env = "KVFLEET_WATCH_NAMESPACES", value_delimiter = ',', global = true)]
     pub watch_namespaces: Vec<String>,
@@ -195,7 +195,7 @@ impl Config {
     ///
     /// # Errors
     /// As [`Config::new`].
-    pub fn for_preview(common: Common, mut arguments: RunArguments) -> Result<Self, ConfigError> {
+    pub fn for_preview(common: CommonArguments, mut arguments: RunArguments) -> Result<Self, ConfigError> {
         arguments.node_image.get_or_insert_with(|| format!("{0}:{0}", Self::UNKNOWN));
         for unused in [&mut arguments.namespace, &mut arguments.service_account, &mut arguments.pod_name] {
             *unused = Some(Self::UNKNOWN.to_owned());
@@ -207,8 +207,8 @@ impl Config {
     ///
     /// # Errors
     /// [`ConfigError`] names the flag and the remedy.
-    pub fn new(common: Common, arguments: RunArguments) -> Result<Self, ConfigError> {
-        let Common {
+    pub fn new(common: CommonArguments, arguments: RunArguments) -> Result<Self, ConfigError> {
+        let CommonArguments {
             watch_namespaces,
             log_level: _,
             log_format: _,
@@ -271,13 +271,13 @@ impl Config {
 pub fn split_image(image: &str) -> (&str, &str) {
     // A registry's port has a colon too, but a slash after it.
     let name = image.rsplit('/').next().unwrap_or(image);
-    let version = name.find([':', '@']).map_or(0, |at| name.len() - at);
+    let version = name.find([':', '@']).map_or(0, |index| name.len() - index);
     image.split_at(image.len() - version)
 }
 
 fn lease_duration(text: &str) -> Result<Duration, String> {
-    let fits = |duration: &Duration| duration.subsec_nanos() == 0 && LEASE_SECONDS.contains(&duration.as_secs());
-    let duration = kvfleet_units::duration::parse(text).ok().filter(fits);
+    let is_valid = |duration: &Duration| duration.subsec_nanos() == 0 && LEASE_SECONDS.contains(&duration.as_secs());
+    let duration = kvfleet_units::duration::parse(text).ok().filter(is_valid);
     duration.ok_or_else(|| format!("give whole seconds from {}s to {}s", LEASE_SECONDS.start(), LEASE_SECONDS.end()))
 }
 
@@ -292,13 +292,13 @@ mod tests {
     use super::*;
 
     fn parse(flags: &[&str]) -> Result<Config, ConfigError> {
-        let basis = ["kvfleet-operator", "--namespace", "a", "--service-account", "b", "--pod-name", "c"];
-        let arguments = Arguments::try_parse_from(basis.iter().chain(flags)).unwrap();
+        let base_flags = ["kvfleet-operator", "--namespace", "a", "--service-account", "b", "--pod-name", "c"];
+        let arguments = Arguments::try_parse_from(base_flags.iter().chain(flags)).unwrap();
         Config::new(arguments.common, arguments.run)
     }
 
     #[test]
-    fn the_node_image_is_taken_apart_behind_a_registrys_port() {
+    fn node_image_with_registry_port_is_split() {
         let config = parse(&["--node-image", "localhost:5000/team/kvnode:1.2"]).unwrap();
         assert_eq!(
             (config.node_image_repository.as_str(), config.node_image_tag.as_str()),
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_named() {
+    fn invalid_value_error_names_the_flag() {
         for (flags, text) in [
             (
                 &["--node-image", "localhost:5000/kvnode"][..],
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_take_the_shared_spellings_of_booleans_and_durations() {
+    fn flags_accept_shared_boolean_and_duration_syntax() {
         let config = parse(&["--node-image", "kvnode:1", "--tenant-metrics", "False", "--lease-duration", "1.5m"]).unwrap();
         assert_eq!((config.tenant_metrics, config.lease_duration), (false, Duration::from_secs(90)));
     }

@@ -1,6 +1,6 @@
 //! What stops a reconciliation, and what its kind means for the next one.
 //!
-//! In: errors of the API server, of members and of certificates. Out: an [`Error`] whose [`Kind`] decides when to try again and whether a
+//! In: errors of the API server, of members and of certificates. Out: an [`Error`] whose [`ErrorKind`] decides when to try again and whether a
 //! person is told. Absent: the conditions, which each controller writes itself.
 
 use kvfleet_client::admin;
@@ -10,17 +10,17 @@ use kvfleet_identity::{IssueError, SignerError};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused or could not be reached.
-    #[error("cannot {what}")]
+    #[error("cannot {action}")]
     Kubernetes {
         /// What was tried, such as `apply Service storage/prod`.
-        what: String,
+        action: String,
         source: Box<kube::Error>,
     },
     /// A member refused or could not be reached.
-    #[error("cannot {what}")]
+    #[error("cannot {action}")]
     Member {
         /// What was tried, such as `put the settings at prod-s0-0`.
-        what: String,
+        action: String,
         source: Box<admin::Error>,
     },
     /// An object of a wanted name belongs to another owner.
@@ -28,7 +28,7 @@ pub enum Error {
     NotOwned { kind: String, name: String },
     /// Something must come first, and its coming triggers the next attempt or a poll finds it.
     #[error("{0}")]
-    Waits(String),
+    Pending(String),
     /// The API server has other objects than those that were decided on.
     #[error("a cache is out of date")]
     Stale,
@@ -66,39 +66,39 @@ pub enum Error {
 
 /// What an error means for the next attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ErrorKind {
     /// It may pass by itself: soon again, and no person is told.
     Transient,
     /// The object has changed since it was read: at once again.
     Conflict,
     /// Something must come first: again at a calm pace.
-    Waits,
+    Pending,
     /// A person has to act: they are told, and it is tried again rarely.
-    Refused,
+    Permanent,
 }
 
 impl Error {
     /// Wraps an error of the API server.
-    pub fn kubernetes(what: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
-        let what = what.into();
+    pub fn kubernetes(action: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
+        let action = action.into();
         move |source| Error::Kubernetes {
-            what,
+            action,
             source: Box::new(source),
         }
     }
 
     /// Wraps an error of a member.
-    pub fn member(what: impl Into<String>) -> impl FnOnce(admin::Error) -> Self {
-        let what = what.into();
+    pub fn member(action: impl Into<String>) -> impl FnOnce(admin::Error) -> Self {
+        let action = action.into();
         move |source| Error::Member {
-            what,
+            action,
             source: Box::new(source),
         }
     }
 
     /// Whether the operator lacks the right to do it. The API server answers 403 for quotas, limit ranges, admission policies and webhooks
     /// too; those are about the object, and no RoleBinding helps.
-    pub fn lacks_right(&self) -> bool {
+    pub fn is_rbac_denied(&self) -> bool {
         let Error::Kubernetes { source, .. } = self else { return false };
         let kube::Error::Api(status) = source.as_ref() else { return false };
         let admission = ["exceeded quota", "failed quota", "admission webhook", "ValidatingAdmissionPolicy"];
@@ -106,12 +106,12 @@ impl Error {
         status.code == 403
             && status.message.contains("User \"")
             && status.message.contains(" cannot ")
-            && !admission.iter().any(|words| status.message.contains(words))
+            && !admission.iter().any(|fragment| status.message.contains(fragment))
     }
 
     /// Whether it waits for a step that it takes part in, as a learner does that catches up. That may last as long as it likes.
-    pub fn is_awaited(&self) -> bool {
-        matches!(self, Error::Waits(_))
+    pub fn is_pending(&self) -> bool {
+        matches!(self, Error::Pending(_))
     }
 
     /// Whether it cannot be made because its namespace is being deleted: no attempt will succeed.
@@ -123,31 +123,31 @@ impl Error {
     }
 
     /// What it means for the next attempt.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ErrorKind {
         match self {
             Error::Kubernetes { source, .. } => match source.as_ref() {
                 kube::Error::Api(status) => match status.code {
-                    409 => Kind::Conflict,
+                    409 => ErrorKind::Conflict,
                     // A RoleBinding takes a moment to reach the authorizer, and a new object to reach the admission policies.
-                    403 => Kind::Transient,
-                    422 if status.message.contains("no params found") => Kind::Transient,
-                    429 | 500.. => Kind::Transient,
-                    404 => Kind::Waits,
-                    _ => Kind::Refused,
+                    403 => ErrorKind::Transient,
+                    422 if status.message.contains("no params found") => ErrorKind::Transient,
+                    429 | 500.. => ErrorKind::Transient,
+                    404 => ErrorKind::Pending,
+                    _ => ErrorKind::Permanent,
                 },
-                _ => Kind::Transient,
+                _ => ErrorKind::Transient,
             },
-            Error::Member { source, .. } if source.is_retryable() => Kind::Transient,
-            Error::Member { .. } => Kind::Waits,
-            Error::Waits(_) => Kind::Waits,
-            Error::Stale => Kind::Conflict,
-            Error::BeingCollected { .. } => Kind::Transient,
+            Error::Member { source, .. } if source.is_retryable() => ErrorKind::Transient,
+            Error::Member { .. } => ErrorKind::Pending,
+            Error::Pending(_) => ErrorKind::Pending,
+            Error::Stale => ErrorKind::Conflict,
+            Error::BeingCollected { .. } => ErrorKind::Transient,
             Error::NotOwned { .. }
             | Error::SecretLost { .. }
             | Error::InvalidSpec { .. }
             | Error::Halted { .. }
             | Error::Certificate(_)
-            | Error::Signer(_) => Kind::Refused,
+            | Error::Signer(_) => ErrorKind::Permanent,
         }
     }
 }
@@ -184,45 +184,45 @@ fn api_message(error: &dyn std::error::Error) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn answered(json: serde_json::Value) -> Error {
+    fn api_error(json: serde_json::Value) -> Error {
         let status: kube::core::Status = serde_json::from_value(json).unwrap();
         Error::kubernetes("apply RoleBinding a/b")(kube::Error::Api(Box::new(status)))
     }
 
     #[test]
-    fn a_refusal_is_told_once_and_in_words() {
-        let refused = answered(serde_json::json!({ "code": 403, "reason": "Forbidden", "message": "exceeded quota" }));
-        assert_eq!(chain(&refused), "cannot apply RoleBinding a/b: exceeded quota");
+    fn chain_includes_only_the_api_message() {
+        let error = api_error(serde_json::json!({ "code": 403, "reason": "Forbidden", "message": "exceeded quota" }));
+        assert_eq!(chain(&error), "cannot apply RoleBinding a/b: exceeded quota");
     }
 
     #[test]
-    fn a_terminating_namespace_is_told_from_a_missing_right() {
-        let terminating = answered(serde_json::json!({
+    fn terminating_namespace_is_not_an_rbac_denial() {
+        let terminating = api_error(serde_json::json!({
             "status": "Failure", "code": 403, "reason": "Forbidden", "message": "unable to create new content",
             "details": {"name": "b", "kind": "rolebindings", "causes": [{"reason": "NamespaceTerminating", "message": "namespace a is being terminated"}]}
         }));
-        assert!(terminating.is_namespace_terminating() && !terminating.lacks_right());
-        let lacking = refused(403, LACKING);
-        assert!(!lacking.is_namespace_terminating() && lacking.lacks_right());
-        assert!(!Error::Waits("for a person".to_owned()).lacks_right());
+        assert!(terminating.is_namespace_terminating() && !terminating.is_rbac_denied());
+        let denied = status_error(403, RBAC_DENIAL);
+        assert!(!denied.is_namespace_terminating() && denied.is_rbac_denied());
+        assert!(!Error::Pending("for a person".to_owned()).is_rbac_denied());
     }
 
-    const LACKING: &str = r#"secrets "prod-jwt" is forbidden: User "system:serviceaccount:kvfleet-system:kvfleet" cannot get resource "secrets" in API group "" in the namespace "a""#;
+    const RBAC_DENIAL: &str = r#"secrets "prod-jwt" is forbidden: User "system:serviceaccount:kvfleet-system:kvfleet" cannot get resource "secrets" in API group "" in the namespace "a""#;
 
-    fn refused(code: u16, message: &str) -> Error {
-        answered(serde_json::json!({"status": "Failure", "code": code, "reason": "Forbidden", "message": message}))
+    fn status_error(code: u16, message: &str) -> Error {
+        api_error(serde_json::json!({"status": "Failure", "code": code, "reason": "Forbidden", "message": message}))
     }
 
     #[test]
-    fn a_quota_and_an_admission_policy_are_told_from_a_missing_right() {
+    fn quota_and_admission_errors_are_not_rbac_denials() {
         for message in [
             r#"secrets "acme-kv-credentials" is forbidden: exceeded quota: s, requested: count/secrets=1, used: count/secrets=4, limited: count/secrets=4"#,
             r#"pods "prod-s0-0" is forbidden: failed quota: q: must specify limits.cpu for: kvnode"#,
             r#"admission webhook "validation.gatekeeper.sh" denied the request: User "x" cannot have this"#,
             r#"services "prod" is forbidden: ValidatingAdmissionPolicy 'p' with binding 'b' denied request: User "x" cannot have this"#,
         ] {
-            assert!(!refused(403, message).lacks_right(), "{message}");
+            assert!(!status_error(403, message).is_rbac_denied(), "{message}");
         }
-        assert!(!refused(409, LACKING).lacks_right(), "only a 403 denies");
+        assert!(!status_error(409, RBAC_DENIAL).is_rbac_denied(), "only a 403 denies");
     }
 }

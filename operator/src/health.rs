@@ -14,7 +14,7 @@ use std::{
 
 use hyper::StatusCode;
 
-use crate::runtime::watchdog::{Report, Watchdog};
+use crate::runtime::watchdog::{WatchdogReport, Watchdog};
 
 /// Whether the API server has answered.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ impl Readiness {
     }
 }
 
-pub fn answer(path: &str, readiness: &Readiness, watchdog: &Watchdog) -> (StatusCode, String) {
+pub fn handle(path: &str, readiness: &Readiness, watchdog: &Watchdog) -> (StatusCode, String) {
     match path {
         "/livez" => (StatusCode::OK, "alive\n".to_owned()),
         "/readyz" => ready(readiness, &watchdog.report(Instant::now())),
@@ -38,42 +38,42 @@ pub fn answer(path: &str, readiness: &Readiness, watchdog: &Watchdog) -> (Status
     }
 }
 
-fn ready(readiness: &Readiness, report: &Report) -> (StatusCode, String) {
+fn ready(readiness: &Readiness, report: &WatchdogReport) -> (StatusCode, String) {
     if !readiness.0.load(Ordering::Relaxed) {
         return (StatusCode::SERVICE_UNAVAILABLE, "the API server has not answered yet\n".to_owned());
     }
-    match report.trouble() {
+    match report.problem() {
         None => (StatusCode::OK, "ready\n".to_owned()),
-        Some(trouble) => (StatusCode::SERVICE_UNAVAILABLE, format!("{trouble}\n")),
+        Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::watchdog::Kind;
+    use crate::runtime::watchdog::KindReport;
 
-    fn report(late: usize) -> Report {
-        Report {
+    fn report(late: usize) -> WatchdogReport {
+        WatchdogReport {
             active: true,
-            kinds: vec![Kind {
+            kinds: vec![KindReport {
                 kind: "Tenant",
                 objects: 9,
                 late,
-                latest_seconds: 70,
-                deaf: false,
+                max_late_seconds: 70,
+                list_overdue: false,
             }],
-            named: vec!["Tenant apps/acme (70 s)".to_owned(); late.min(1)],
+            late_objects: vec!["Tenant apps/acme (70 s)".to_owned(); late.min(1)],
         }
     }
 
     #[test]
-    fn readiness_names_what_was_not_looked_at() {
+    fn readiness_lists_late_objects() {
         let readiness = Readiness::default();
         assert_eq!(ready(&readiness, &report(0)).0, StatusCode::SERVICE_UNAVAILABLE);
         readiness.set();
         assert_eq!(ready(&readiness, &report(0)).0, StatusCode::OK);
-        assert_eq!(ready(&readiness, &Report::default()).0, StatusCode::OK, "a standby is ready");
+        assert_eq!(ready(&readiness, &WatchdogReport::default()).0, StatusCode::OK, "a standby is ready");
         let (status, text) = ready(&readiness, &report(3));
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(text.contains("Tenant apps/acme (70 s) and 2 more"), "{text}");

@@ -14,7 +14,7 @@ pub mod hash;
 pub mod health;
 pub mod lift_finalizers;
 pub mod logging;
-mod port;
+mod http_server;
 pub mod runtime;
 pub mod tenant;
 
@@ -30,16 +30,16 @@ use crate::{
         api_client::{self, Purpose},
         caches::{Caches, scope::Scope},
         context::Context,
-        lease::{Holder, guard::LeaseGuard},
-        metrics::{Metrics, conditions::Conditions},
+        lease::{LeaderElector, guard::LeaseGuard},
+        metrics::{Metrics, conditions::ConditionsCollector},
         triggers,
         watchdog::Watchdog,
     },
 };
 
-const HEALTH_CONNECTIONS: usize = 64;
+const MAX_HEALTH_CONNECTIONS: usize = 64;
 /// Few, since each may hold a scrape of some MiB.
-const METRICS_CONNECTIONS: usize = 4;
+const MAX_METRICS_CONNECTIONS: usize = 4;
 
 /// Why the operator ended.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +56,7 @@ pub enum RunError {
     },
     /// A controller ended by itself.
     #[error("the watches of the API server ended: start again")]
-    Ended,
+    WatchesEnded,
 }
 
 /// Runs the operator until `shutdown` resolves. A replica that loses the Lease stands by again: a restart would only add the kubelet's
@@ -66,44 +66,44 @@ pub enum RunError {
 /// [`RunError`]
 pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
     let (readiness, watchdog, metrics) = (Readiness::default(), Watchdog::default(), Metrics::default());
-    let _ports = open_ports(&config, readiness.clone(), watchdog.clone(), metrics.clone()).await?;
-    let client = |purpose| api_client::open(kubernetes.clone(), &purpose, &metrics).map_err(|error| RunError::Client(Box::new(error)));
-    let mut holder = Holder::new(client(Purpose::Lease(config.lease_duration))?, &config);
+    let _servers = start_servers(&config, readiness.clone(), watchdog.clone(), metrics.clone()).await?;
+    let client = |purpose| api_client::build(kubernetes.clone(), &purpose, &metrics).map_err(|error| RunError::Client(Box::new(error)));
+    let mut elector = LeaderElector::new(client(Purpose::Lease(config.lease_duration))?, &config);
     tokio::pin!(shutdown);
     loop {
         let guard = tokio::select! {
-            guard = holder.acquire(|| readiness.set()) => guard,
+            guard = elector.acquire(|| readiness.set()) => guard,
             () = &mut shutdown => return Ok(()),
         };
         tracing::info!(lease = config.lease_name, epoch = guard.epoch(), "active");
-        let term = Box::pin(lead(client(Purpose::Term(guard.clone()))?, &config, &guard, &watchdog, &metrics));
-        let end = tokio::select! {
+        let term = Box::pin(run_term(client(Purpose::Term(guard.clone()))?, &config, &guard, &watchdog, &metrics));
+        let outcome = tokio::select! {
             biased;
             () = &mut shutdown => Some(Ok(())),
-            error = holder.keep(&guard) => {
+            error = elector.renew_loop(&guard) => {
                 tracing::warn!(lease = config.lease_name, %error, "no longer active");
                 None
             }
-            () = term => Some(Err(RunError::Ended)),
+            () = term => Some(Err(RunError::WatchesEnded)),
         };
         guard.end();
         watchdog.stand_by();
         metrics.stand_by();
-        if let Some(result) = end {
-            holder.release().await;
+        if let Some(result) = outcome {
+            elector.release().await;
             return result;
         }
     }
 }
 
 /// One term as the active replica. It begins with empty caches: another replica may have acted since the last.
-async fn lead(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdog: &Watchdog, metrics: &Metrics) {
+async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdog: &Watchdog, metrics: &Metrics) {
     watchdog.activate(Instant::now());
-    let scopes = Scope::of(&config.watch_namespaces);
-    let (triggers, triggered) = triggers::open(&scopes);
+    let scopes = Scope::from_namespaces(&config.watch_namespaces);
+    let (triggers, receivers) = triggers::open(&scopes);
     let (caches, watches) = Caches::open(&client, scopes, &triggers);
-    let clusters = caches.cluster_scopes().into_iter().map(|kept| kept.store);
-    metrics.add(Box::new(Conditions(clusters.collect())));
+    let clusters = caches.cluster_caches().into_iter().map(|cache| cache.store);
+    metrics.add_collector(Box::new(ConditionsCollector(clusters.collect())));
     let context = Context::new(
         client,
         config.clone(),
@@ -115,32 +115,32 @@ async fn lead(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdo
     );
     let context = Arc::new(context);
     // A task each, so that what wakes one does not poll the others. All end when the set is dropped.
-    let mut parts = JoinSet::new();
-    parts.spawn(watches.run());
-    parts.spawn(cluster::run(context.clone(), triggered.clusters));
-    parts.spawn(tenant::run(context.clone(), triggered.tenants, triggered.changes));
-    parts.spawn(context.clone().tidy());
-    parts.spawn(async move { context.watchdog.run().await });
-    parts.join_next().await;
+    let mut tasks = JoinSet::new();
+    tasks.spawn(watches.run());
+    tasks.spawn(cluster::run(context.clone(), receivers.clusters));
+    tasks.spawn(tenant::run(context.clone(), receivers.tenants, receivers.changes));
+    tasks.spawn(context.clone().prune_loop());
+    tasks.spawn(async move { context.watchdog.run().await });
+    tasks.join_next().await;
 }
 
 /// They answer until the set is dropped.
-async fn open_ports(config: &Config, readiness: Readiness, watchdog: Watchdog, metrics: Metrics) -> Result<JoinSet<()>, RunError> {
-    let (mut ports, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
-    let probe = move |path: &str| health::answer(path, &readiness, &watchdog);
+async fn start_servers(config: &Config, readiness: Readiness, watchdog: Watchdog, metrics: Metrics) -> Result<JoinSet<()>, RunError> {
+    let (mut servers, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
+    let probe = move |path: &str| health::handle(path, &readiness, &watchdog);
     let scrape = move |path: &str| match path {
         "/metrics" => (StatusCode::OK, metrics.scrape(&reporter.report(Instant::now()), &lease)),
         _ => (StatusCode::NOT_FOUND, "there is /metrics here\n".to_owned()),
     };
     let listener = listen("--health-listen", config.health_listen).await?;
-    ports.spawn(port::serve(listener, HEALTH_CONNECTIONS, probe));
+    servers.spawn(http_server::serve(listener, MAX_HEALTH_CONNECTIONS, probe));
     let listener = listen("--metrics-listen", config.metrics_listen).await?;
-    ports.spawn(port::serve(listener, METRICS_CONNECTIONS, scrape));
-    Ok(ports)
+    servers.spawn(http_server::serve(listener, MAX_METRICS_CONNECTIONS, scrape));
+    Ok(servers)
 }
 
 async fn listen(flag: &'static str, address: SocketAddr) -> Result<tokio::net::TcpListener, RunError> {
-    port::listen(address)
+    http_server::listen(address)
         .await
         .map_err(|source| RunError::Listen { flag, address, source })
 }

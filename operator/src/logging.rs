@@ -5,7 +5,7 @@ use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberI
 use crate::config::{LogFormat, LogLevel};
 
 /// Sets it up, once.
-pub fn start(level: LogLevel, format: LogFormat) {
+pub fn init(level: LogLevel, format: LogFormat) {
     let level = match level {
         LogLevel::Trace => "trace",
         LogLevel::Debug => "debug",

@@ -30,7 +30,7 @@ async fn main() -> anyhow::Result<()> {
         run: arguments,
         command,
     } = Arguments::parse();
-    logging::start(common.log_level, common.log_format);
+    logging::init(common.log_level, common.log_format);
     let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
     let shutdown = async move {
@@ -58,8 +58,8 @@ async fn main() -> anyhow::Result<()> {
                 () = shutdown => anyhow::bail!("stopped before the plan was complete"),
             }
         }
-        Command::CheckDefinitions => check::definitions(&kubernetes.try_into()?, check::PATIENCE).await?,
-        Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::PATIENCE).await?,
+        Command::CheckDefinitions => check::crds(&kubernetes.try_into()?, check::TIMEOUT).await?,
+        Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::TIMEOUT).await?,
         Command::LiftFinalizers => {
             let client = api_client::for_command(kubernetes)?;
             let lifted = tokio::select! {

@@ -8,7 +8,7 @@ pub(crate) mod cleanup;
 #[cfg(test)]
 mod fixtures;
 mod names;
-mod notes;
+mod state;
 mod observe;
 mod resync;
 mod shared;
@@ -25,17 +25,17 @@ use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::Tenant;
 
 use self::{
-    apply::{apply, place::place},
+    apply::{apply, placement::place},
     cleanup::clean_up,
-    names::Names,
-    notes::Notes,
+    names::TenantNames,
+    state::ReconcileState,
     observe::{
-        basis::Basis,
-        fetch::{Group, fetch},
+        input::ReconcileInput,
+        fetch::{Lookup, fetch},
     },
-    shared::Shared,
+    shared::SharedState,
     status::{
-        outcome::{Acceptance, CredentialsState, Outcome, Progress, Report},
+        outcome::{Acceptance, CredentialsState, ApplyOutcome, ConfigProgress, StatusReport},
         report,
     },
     validate::validate,
@@ -45,71 +45,71 @@ use crate::{
     runtime::{
         context::Context,
         controller::{self, Reconciler},
-        memory::Memory,
+        object_state::ObjectState,
         secret_watch,
-        triggers::{Change, Queues},
+        triggers::{ClusterChange, Queues},
     },
 };
 
 /// A rotation is due by the wall clock, which a timer does not follow.
-const LONGEST: Duration = Duration::from_secs(3_600);
+const MAX_ROTATION_DELAY: Duration = Duration::from_secs(3_600);
 /// While the key that signs is not there.
-const SOON: Duration = Duration::from_millis(500);
+const SIGNING_KEY_RETRY: Duration = Duration::from_millis(500);
 /// While a cluster could not settle it.
-const PATIENTLY: Duration = Duration::from_secs(1);
+const CLUSTER_RETRY: Duration = Duration::from_secs(1);
 /// While a member is behind: that it has caught up is looked for, once for all Tenants of the cluster.
-const BEHIND: Duration = Duration::from_secs(10);
+const LAGGING_MEMBER_RETRY: Duration = Duration::from_secs(10);
 /// While the caches lag: an edit that was read from the API server may be undone without a watch event.
-const LAGGING: Duration = Duration::from_secs(10);
+const STALE_CACHE_RETRY: Duration = Duration::from_secs(10);
 /// While a person has to act: most of what they can do is watched.
-const RARELY: Duration = Duration::from_secs(15);
+const USER_ACTION_RETRY: Duration = Duration::from_secs(15);
 
-struct Tenants {
-    shared: Arc<Shared>,
+struct TenantReconciler {
+    shared: Arc<SharedState>,
 }
 
 /// Reconciles all Tenants for as long as it is polled.
-pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<Change>) {
-    let shared = Arc::new(Shared::new(context.clone()));
+pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<ClusterChange>) {
+    let shared = Arc::new(SharedState::new(context.clone()));
     if context.config.tenant_metrics {
         context
             .metrics
-            .add(Box::new(status::metrics::TenantMetrics(Arc::downgrade(&shared))));
+            .add_collector(Box::new(status::metrics::TenantMetrics(Arc::downgrade(&shared))));
     }
-    let tenants = Tenants { shared: shared.clone() };
+    let tenants = TenantReconciler { shared: shared.clone() };
     future::join4(
-        controller::run(&context, tenants, context.caches.tenant_scopes(), triggers),
-        resync::rounds::run(&shared, changes),
+        controller::run(&context, tenants, context.caches.tenant_caches(), triggers),
+        resync::schedule::run(&shared, changes),
         shared.consents.run(),
         secret_watch::run(&context, &*shared),
     )
     .await;
 }
 
-impl Reconciler for Tenants {
+impl Reconciler for TenantReconciler {
     const KIND: &'static str = "Tenant";
     type Object = Tenant;
-    type Notes = Notes;
+    type State = ReconcileState;
 
-    async fn reconcile(&self, tenant: &Arc<Tenant>, memory: &mut Memory<Notes>) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, tenant: &Arc<Tenant>, state: &mut ObjectState<ReconcileState>) -> Result<Option<Duration>, Error> {
         let is_deleted = tenant.metadata.deletion_timestamp.is_some();
-        if !is_deleted && let Some(wait) = memory.notes.awaits_echo(tenant, Instant::now()) {
+        if !is_deleted && let Some(wait) = state.data.cache_sync_delay(tenant, Instant::now()) {
             return Ok(Some(wait));
         }
-        let cached = match Basis::cached(&self.shared, tenant.clone()).await {
+        let cached = match ReconcileInput::cached(&self.shared, tenant.clone()).await {
             Ok(cached) => cached,
             Err(error) if is_deleted => return Err(error),
             Err(error) => {
-                let names = Names::of(tenant);
-                let stopped = Outcome::stopped(error, tenant, &names);
-                return report(&self.shared.context, tenant, &names, stopped, memory)
+                let names = TenantNames::of(tenant);
+                let failed = ApplyOutcome::failed(error, tenant, &names);
+                return report(&self.shared.context, tenant, &names, failed, state)
                     .await
-                    .map(|_| Some(PATIENTLY));
+                    .map(|_| Some(CLUSTER_RETRY));
             }
         };
-        if !memory.notes.caches_lag {
-            let result = look(&cached, memory).await;
-            if !cached.was_found_stale() {
+        if !state.data.caches_lag {
+            let result = reconcile_input(&cached, state).await;
+            if !cached.is_stale() {
                 return result;
             }
             tracing::info!(tenant = cached.names.owner, "a cache is out of date: reading from the API server");
@@ -118,59 +118,59 @@ impl Reconciler for Tenants {
         let Some(live) = Box::pin(cached.live()).await? else {
             return Ok(None);
         };
-        memory.notes.caches_lag = !cached.agrees_with(&live);
-        let again = look(&live, memory).await?;
-        Ok(again.into_iter().chain(memory.notes.caches_lag.then_some(LAGGING)).min())
+        state.data.caches_lag = !cached.matches(&live);
+        let requeue = reconcile_input(&live, state).await?;
+        Ok(requeue.into_iter().chain(state.data.caches_lag.then_some(STALE_CACHE_RETRY)).min())
     }
 }
 
-async fn look(basis: &Basis<'_>, memory: &mut Memory<Notes>) -> Result<Option<Duration>, Error> {
-    let Basis { shared, tenant, names, .. } = basis;
+async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<ReconcileState>) -> Result<Option<Duration>, Error> {
+    let ReconcileInput { shared, tenant, names, .. } = input;
     if tenant.metadata.deletion_timestamp.is_some() {
-        return clean_up(basis).await;
+        return clean_up(input).await;
     }
-    let fetched = fetch(basis).await;
-    match Box::pin(apply::adoption::inherit_tokens(&fetched)).await {
+    let observed = fetch(input).await;
+    match Box::pin(apply::adoption::inherit_tokens(&observed)).await {
         Ok(false) => {}
         // The next reconcile sees the new status.
-        Ok(true) => return Ok(Some(SOON)),
+        Ok(true) => return Ok(Some(SIGNING_KEY_RETRY)),
         Err(error) => {
-            let stopped = Outcome::stopped(error, tenant, names);
-            return report(&shared.context, tenant, names, stopped, memory)
+            let failed = ApplyOutcome::failed(error, tenant, names);
+            return report(&shared.context, tenant, names, failed, state)
                 .await
-                .map(|_| Some(PATIENTLY));
+                .map(|_| Some(CLUSTER_RETRY));
         }
     }
-    let recorded = fetched.group.recorded(names);
-    let validate = |()| validate(tenant, names, fetched.cluster.as_deref(), &fetched.rivals, recorded);
-    let verdict = fetched.consent.clone().and_then(validate);
-    let Some(mut outcome) = Box::pin(place(&fetched, verdict)).await else {
-        return Ok(fetched.group.again());
+    let owner = observed.lookup.name_owner(names);
+    let validate = |()| validate(tenant, names, observed.cluster.as_deref(), &observed.competitors, owner);
+    let verdict = observed.consent.clone().and_then(validate);
+    let Some(mut outcome) = Box::pin(place(&observed, verdict)).await else {
+        return Ok(observed.lookup.requeue());
     };
-    Box::pin(apply(&fetched, &mut outcome, &mut memory.notes.secret)).await;
-    if basis.was_found_stale() {
+    Box::pin(apply(&observed, &mut outcome, &mut state.data.secret)).await;
+    if input.is_stale() {
         return Err(Error::Stale);
     }
-    let report = report(&shared.context, tenant, names, outcome, memory).await?;
-    Ok(match &fetched.group {
-        Group::Reached { .. } => next_look(tenant, &report),
-        unasked => unasked.again(),
+    let report = report(&shared.context, tenant, names, outcome, state).await?;
+    Ok(match &observed.lookup {
+        Lookup::Reached { .. } => requeue_after(tenant, &report),
+        lookup => lookup.requeue(),
     })
 }
 
 /// None for a Tenant at rest: watches and the survey of its cluster find whatever concerns it.
-fn next_look(tenant: &Tenant, report: &Report) -> Option<Duration> {
-    let unfinished = match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Unknown(_) | Acceptance::Refused(_), _, _) => Some(PATIENTLY),
+fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
+    let retry = match (&report.acceptance, &report.progress, &report.credentials) {
+        (Acceptance::Unknown(_) | Acceptance::Failed(_), _, _) => Some(CLUSTER_RETRY),
         (Acceptance::Paused | Acceptance::Hibernated, _, _) => None,
-        (Acceptance::Accepted, Progress::Behind(_), _) => Some(BEHIND),
-        (Acceptance::Accepted, Progress::NotPlaced, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => Some(SOON),
-        (_, _, CredentialsState::NotOwned(_) | CredentialsState::Refused(_) | CredentialsState::Overdue) => Some(RARELY),
-        (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.placed.as_ref().map(|_| RARELY),
+        (Acceptance::Accepted, ConfigProgress::Lagging(_), _) => Some(LAGGING_MEMBER_RETRY),
+        (Acceptance::Accepted, ConfigProgress::NotStored, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => Some(SIGNING_KEY_RETRY),
+        (_, _, CredentialsState::NotOwned(_) | CredentialsState::Failed(_) | CredentialsState::Overdue) => Some(USER_ACTION_RETRY),
+        (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.stored.as_ref().map(|_| USER_ACTION_RETRY),
         (_, _, CredentialsState::Written) => None,
     };
     let token = report.token.as_ref().filter(|_| report.credentials == CredentialsState::Written);
     let rotation = token.and_then(|token| apply::rotation::next_change(tenant, token, Timestamp::now()));
-    let rotation = rotation.map(|wait| wait.clamp(PATIENTLY, LONGEST));
-    [unfinished, rotation, report.again].into_iter().flatten().min()
+    let rotation = rotation.map(|wait| wait.clamp(CLUSTER_RETRY, MAX_ROTATION_DELAY));
+    [retry, rotation, report.requeue].into_iter().flatten().min()
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[path = "support/place.rs"]
-mod place;
+mod env;
 #[path = "chart/releases.rs"]
 mod releases;
 
@@ -11,6 +11,7 @@ use std::{process::Command, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use clap::{CommandFactory, Parser};
+use env::{TIMEOUT, TestEnv};
 use kube::{
     Api, ResourceExt,
     api::{ApiResource, DynamicObject, Patch, PatchParams},
@@ -21,14 +22,13 @@ use kvfleet_operator::{
     check,
     config::{Arguments, Config},
 };
-use place::{PATIENCE, Place};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
-const EVERYTHING: &str = concat!("--values=", env!("CARGO_MANIFEST_DIR"), "/tests/chart/everything.yaml");
-/// Every [`Place`] applies the definitions, and one test takes them back to an older version.
-static DEFINITIONS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+const ALL_VALUES: &str = concat!("--values=", env!("CARGO_MANIFEST_DIR"), "/tests/chart/everything.yaml");
+/// Every [`TestEnv`] applies the definitions, and one test takes them back to an older version.
+static CRD_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 fn helm(namespace: &str, arguments: &[&str]) -> Result<String> {
     let kubeconfig = std::env::var("KVFLEET_TEST_KUBECONFIG").context("run `make integration`")?;
@@ -55,14 +55,14 @@ fn kind(object: &DynamicObject) -> &str {
 }
 
 /// Has the API server check an object of the chart. It does not know those of the Prometheus Operator.
-async fn dry_run(place: &Place, object: &DynamicObject) -> Result<()> {
+async fn dry_run(env: &TestEnv, object: &DynamicObject) -> Result<()> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(object.types.as_ref().unwrap())?);
     if resource.group == "monitoring.coreos.com" {
         return Ok(());
     }
     let api: Api<DynamicObject> = match object.namespace() {
-        Some(namespace) => Api::namespaced_with(place.client.clone(), &namespace, &resource),
-        None => Api::all_with(place.client.clone(), &resource),
+        Some(namespace) => Api::namespaced_with(env.client.clone(), &namespace, &resource),
+        None => Api::all_with(env.client.clone(), &resource),
     };
     let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
     // A pod is admitted only when its account exists.
@@ -72,32 +72,35 @@ async fn dry_run(place: &Place, object: &DynamicObject) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_api_server_takes_whatever_the_values_make() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
-    let place = Place::new("chart").await?;
-    let here = format!("--set=namespaceOverride={}", place.namespace);
-    let watching = format!("--set=watchNamespaces={{{}}},podMonitor.enabled=true", place.namespace);
-    for values in ["--set=replicas=2", EVERYTHING, &watching] {
-        for object in render(&[&here, values])? {
-            let what = format!("{} {} with {values}", kind(&object), object.name_any());
+async fn api_server_accepts_rendered_objects() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
+    let env = TestEnv::new("chart").await?;
+    let namespace_override = format!("--set=namespaceOverride={}", env.namespace);
+    let watch_namespace = format!("--set=watchNamespaces={{{}}},podMonitor.enabled=true", env.namespace);
+    for values in ["--set=replicas=2", ALL_VALUES, &watch_namespace] {
+        for object in render(&[&namespace_override, values])? {
+            let description = format!("{} {} with {values}", kind(&object), object.name_any());
             let has_common = object.labels().contains_key("team") && object.annotations().contains_key("owner");
-            ensure!(has_common == (values == EVERYTHING), "common labels and annotations of {what}");
-            dry_run(&place, &object).await.context(what)?;
+            ensure!(
+                has_common == (values == ALL_VALUES),
+                "common labels and annotations of {description}"
+            );
+            dry_run(&env, &object).await.context(description)?;
         }
     }
     Ok(())
 }
 
 #[test]
-fn the_operator_understands_what_the_chart_tells_it() -> Result<()> {
-    let objects = render(&[EVERYTHING, "--set=watchNamespaces={a,b}"])?;
+fn operator_parses_rendered_environment() -> Result<()> {
+    let objects = render(&[ALL_VALUES, "--set=watchNamespaces={a,b}"])?;
     let pod = &objects.iter().find(|object| kind(object) == "Deployment").unwrap().data["spec"]["template"]["spec"];
     let command = Arguments::command();
     let flags = pod["containers"][0]["env"].as_array().unwrap().iter().map(|variable| {
         let name = variable["name"].as_str().unwrap();
         let flag = command
             .get_arguments()
-            .find(|flag| flag.get_env().is_some_and(|known| known == name));
+            .find(|flag| flag.get_env().is_some_and(|env_name| env_name == name));
         format!(
             "--{}={}",
             flag.expect(name).get_long().unwrap(),
@@ -121,7 +124,7 @@ fn the_operator_understands_what_the_chart_tells_it() -> Result<()> {
 }
 
 #[test]
-fn what_is_switched_off_is_not_made() -> Result<()> {
+fn disabled_objects_are_not_rendered() -> Result<()> {
     for (values, absent) in [
         ("watchNamespaces={a}", "ClusterRole"),
         ("rbac.create=false", "Role"),
@@ -136,13 +139,13 @@ fn what_is_switched_off_is_not_made() -> Result<()> {
     for object in render(&["--set=watchNamespaces={a},createGlobalResources=false,admissionPolicies.enabled=false"])? {
         assert!(object.namespace().is_some(), "{} {}", kind(&object), object.name_any());
     }
-    let is_kept = |object: &DynamicObject| object.annotations().contains_key("helm.sh/resource-policy");
-    assert!(!render(&["--set=crds.keep=false"])?.iter().any(is_kept));
+    let has_keep_policy = |object: &DynamicObject| object.annotations().contains_key("helm.sh/resource-policy");
+    assert!(!render(&["--set=crds.keep=false"])?.iter().any(has_keep_policy));
     Ok(())
 }
 
 #[test]
-fn durations_take_fractions_and_days() -> Result<()> {
+fn durations_accept_fractions_and_days() -> Result<()> {
     for (interval, for_prometheus) in [("1.5m", "90000ms"), ("1d", "1d"), ("30s", "30s")] {
         let values = format!("--set=podMonitor.enabled=True,podMonitor.interval={interval},leaderElection.leaseDuration=1.5m");
         let monitor = render(&[&values])?.into_iter().find(|object| kind(object) == "PodMonitor").unwrap();
@@ -155,8 +158,8 @@ fn durations_take_fractions_and_days() -> Result<()> {
 }
 
 #[test]
-fn a_wrong_value_is_named() {
-    for (values, words) in [
+fn invalid_value_is_named_in_error() {
+    for (values, expected) in [
         ("replica=2", "replica"),
         ("metrics.tenant=false", "tenant"),
         ("image.digest=abc", "digest"),
@@ -176,8 +179,8 @@ fn a_wrong_value_is_named() {
         ("resources.limits.memory=1GB", "1Gi"),
         ("resources.requests.cpu=500M", "500m"),
     ] {
-        let refusal = render(&["--set", values]).unwrap_err().to_string();
-        assert!(refusal.contains(words), "{values}: {refusal}");
+        let error = render(&["--set", values]).unwrap_err().to_string();
+        assert!(error.contains(expected), "{values}: {error}");
     }
 }
 
@@ -186,7 +189,7 @@ fn operator_pod(objects: &[DynamicObject]) -> &Value {
 }
 
 #[test]
-fn numbers_and_booleans_become_text() -> Result<()> {
+fn numbers_and_booleans_are_rendered_as_strings() -> Result<()> {
     let set = "--set=image.tag=20261225,podLabels.build=20261225,podAnnotations.scrape=true,extraEnv[0].name=N,extraEnv[0].value=0";
     let file = tempfile::NamedTempFile::new()?;
     let values = format!("--values={}", file.path().display());
@@ -206,7 +209,7 @@ fn numbers_and_booleans_become_text() -> Result<()> {
 }
 
 #[test]
-fn a_parent_chart_switches_it_on_and_off() -> Result<()> {
+fn parent_chart_can_enable_and_disable_subchart() -> Result<()> {
     let parent = tempfile::tempdir()?;
     let manifest =
         "{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [{name: kvfleet, version: '*', condition: kvfleet.enabled}]}";
@@ -223,9 +226,9 @@ fn a_parent_chart_switches_it_on_and_off() -> Result<()> {
 
 /// A right to write that is added without a policy fails here. What each policy lets through is tested in `policies.rs`.
 #[test]
-fn every_right_to_write_meets_a_policy() -> Result<()> {
+fn every_write_permission_is_covered_by_a_policy() -> Result<()> {
     // Its own kinds' status, its Lease in its own namespace, and events, which nothing acts on.
-    let harmless = [
+    let exempt = [
         "kvclusters/status",
         "kvclusters/finalizers",
         "tenants/status",
@@ -234,27 +237,30 @@ fn every_right_to_write_meets_a_policy() -> Result<()> {
         "events",
     ];
     let objects = render(&["--no-hooks", "--set=rbac.aggregateClusterRoles=false,serviceAccount.name=bounded"])?;
-    let each = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let specs = objects.iter().map(|object| &object.data["spec"]);
     let policies = specs.filter(|spec| {
         spec["matchConditions"]
             .to_string()
             .contains("system:serviceaccount:release:bounded")
     });
-    let bounds: Vec<Value> = policies.flat_map(|spec| each(&spec["matchConstraints"]["resourceRules"])).collect();
+    let policy_rules: Vec<Value> = policies
+        .flat_map(|spec| items(&spec["matchConstraints"]["resourceRules"]))
+        .collect();
     let mut checked = 0;
-    for rule in objects.iter().flat_map(|object| each(&object.data["rules"])) {
-        for verb in each(&rule["verbs"]) {
+    for rule in objects.iter().flat_map(|object| items(&object.data["rules"])) {
+        for verb in items(&rule["verbs"]) {
             let operation = match verb.as_str().unwrap() {
                 "get" | "list" | "watch" | "bind" => continue,
                 "patch" => json!("UPDATE"),
                 verb => json!(verb.to_uppercase()),
             };
-            for resource in each(&rule["resources"]) {
-                let covers =
-                    |bound: &Value| each(&bound["resources"]).contains(&resource) && each(&bound["operations"]).contains(&operation);
+            for resource in items(&rule["resources"]) {
+                let covers = |policy_rule: &Value| {
+                    items(&policy_rule["resources"]).contains(&resource) && items(&policy_rule["operations"]).contains(&operation)
+                };
                 assert!(
-                    harmless.contains(&resource.as_str().unwrap()) || bounds.iter().any(covers),
+                    exempt.contains(&resource.as_str().unwrap()) || policy_rules.iter().any(covers),
                     "{verb} {resource}"
                 );
                 checked += 1;
@@ -266,73 +272,80 @@ fn every_right_to_write_meets_a_policy() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_test_of_the_chart_passes_only_while_an_operator_is_active() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
-    let place = Place::new("check").await?;
-    let operator = place.operate();
-    check::installation(&place.client, &place.config(), PATIENCE).await?;
+async fn helm_test_passes_only_with_active_operator() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
+    let env = TestEnv::new("check").await?;
+    let operator = env.start_operator();
+    check::installation(&env.client, &env.config(), TIMEOUT).await?;
     operator.stop().await?;
-    let brief = Config {
+    let short_lease = Config {
         lease_duration: Duration::from_secs(2),
-        ..place.config()
+        ..env.config()
     };
-    let refusal = check::installation(&place.client, &brief, Duration::ZERO).await.unwrap_err();
-    ensure!(refusal.to_string().contains("no operator renews"), "{refusal}");
+    let error = check::installation(&env.client, &short_lease, Duration::ZERO).await.unwrap_err();
+    ensure!(error.to_string().contains("no operator renews"), "{error}");
     Ok(())
 }
 
 /// The steps of docs/operations/definitions.md.
 #[tokio::test]
-async fn definitions_are_upgraded_rolled_back_and_taken_over() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
-    let place = Place::new("definitions").await?;
+async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
+    let env = TestEnv::new("definitions").await?;
     // Its definitions lack `spread`.
     let source = releases::source("0.1.0")?;
-    let before = format!("{}/charts/kvfleet", source.path().display());
-    let watching = format!("--set=watchNamespaces={{{}}}", place.namespace);
+    let old_chart = format!("{}/charts/kvfleet", source.path().display());
+    let watch_namespace = format!("--set=watchNamespaces={{{}}}", env.namespace);
     // No kubelet would run the hook.
-    let helm = |arguments: &[&str]| helm(&place.namespace, &[arguments, &["--no-hooks"]].concat());
-    let are_older = async || {
-        let found_out = async {
+    let helm = |arguments: &[&str]| helm(&env.namespace, &[arguments, &["--no-hooks"]].concat());
+    let assert_crds_outdated = async || {
+        let first_error = async {
             loop {
-                if let Err(refusal) = check::definitions(&place.client, Duration::ZERO).await {
-                    return refusal.to_string();
+                if let Err(error) = check::crds(&env.client, Duration::ZERO).await {
+                    return error.to_string();
                 }
             }
         };
-        let refusal = tokio::time::timeout(PATIENCE, found_out).await.context("older definitions pass")?;
-        ensure!(refusal.contains("older than this operator"), "{refusal}");
+        let error = tokio::time::timeout(TIMEOUT, first_error).await.context("older definitions pass")?;
+        ensure!(error.contains("older than this operator"), "{error}");
         Ok(())
     };
-    let is_whole = async || {
-        check::definitions(&place.client, PATIENCE).await?;
-        ensure!(place.api::<KvCluster>().get("prod").await?.spec.spread == Spread::Required);
+    let assert_spread_kept = async || {
+        check::crds(&env.client, TIMEOUT).await?;
+        ensure!(env.api::<KvCluster>().get("prod").await?.spec.spread == Spread::Required);
         Ok(())
     };
 
     // From definitions that were applied without Helm.
-    helm(&["install", "first", &before, &watching, "--take-ownership", "--force-conflicts"])?;
-    are_older().await?;
-    place.create_cluster(json!({})).await?;
+    helm(&[
+        "install",
+        "first",
+        &old_chart,
+        &watch_namespace,
+        "--take-ownership",
+        "--force-conflicts",
+    ])?;
+    assert_crds_outdated().await?;
+    env.create_cluster(json!({})).await?;
     helm(&["upgrade", "first", CHART, "--reuse-values"])?;
-    check::definitions(&place.client, PATIENCE).await?;
-    place.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
+    check::crds(&env.client, TIMEOUT).await?;
+    env.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
 
     // A rollback hides the newer fields. They are still stored, until the object is next written.
     helm(&["rollback", "first"])?;
-    are_older().await?;
+    assert_crds_outdated().await?;
     helm(&["upgrade", "first", CHART, "--reset-then-reuse-values"])?;
-    is_whole().await?;
+    assert_spread_kept().await?;
 
     // The way back that keeps them.
-    helm(&["upgrade", "first", &before, &watching, "--set=crds.install=false"])?;
-    place.edit::<KvCluster>("prod", json!({ "spec": { "replicas": 5 } })).await?;
-    is_whole().await?;
+    helm(&["upgrade", "first", &old_chart, &watch_namespace, "--set=crds.install=false"])?;
+    env.edit::<KvCluster>("prod", json!({ "spec": { "replicas": 5 } })).await?;
+    assert_spread_kept().await?;
 
     helm(&["uninstall", "first"])?;
-    let refusal = helm(&["install", "second", CHART, &watching]).unwrap_err().to_string();
-    ensure!(refusal.contains("invalid ownership metadata"), "{refusal}");
-    helm(&["install", "second", CHART, &watching, "--take-ownership"])?;
+    let error = helm(&["install", "second", CHART, &watch_namespace]).unwrap_err().to_string();
+    ensure!(error.contains("invalid ownership metadata"), "{error}");
+    helm(&["install", "second", CHART, &watch_namespace, "--take-ownership"])?;
     helm(&["uninstall", "second"])?;
-    is_whole().await
+    assert_spread_kept().await
 }

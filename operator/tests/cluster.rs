@@ -20,7 +20,7 @@ use kvfleet_operator::config::Config;
 use serde_json::json;
 
 #[path = "support/place.rs"]
-mod place;
+mod env;
 #[path = "cluster/runtime.rs"]
 mod runtime;
 #[path = "../../proof/src/time_limit.rs"]
@@ -28,52 +28,52 @@ mod time_limit;
 #[path = "cluster/volumes.rs"]
 mod volumes;
 
-use place::Place;
+use env::TestEnv;
 
-impl Place {
-    async fn until_lease(&self, holder: &str) -> Result<()> {
-        let held = |lease: Option<&Lease>| {
+impl TestEnv {
+    async fn wait_for_lease(&self, holder: &str) -> Result<()> {
+        let is_held = |lease: Option<&Lease>| {
             let spec = lease.and_then(|lease| lease.spec.as_ref());
             spec.is_some_and(|spec| spec.holder_identity.as_deref() == Some(holder))
         };
-        self.until("kvfleet", &format!("held by {holder}"), held).await?;
+        self.wait_for("kvfleet", &format!("held by {holder}"), is_held).await?;
         Ok(())
     }
 
     /// Deletes a Service, and waits until the operator has made it again.
-    async fn puts_back(&self, service: &str) -> Result<()> {
-        let first = self.api::<Service>().get(service).await?.uid();
+    async fn assert_recreated(&self, service: &str) -> Result<()> {
+        let old_uid = self.api::<Service>().get(service).await?.uid();
         self.delete::<Service>(service).await?;
-        let again = |service: Option<&Service>| service.is_some_and(|service| service.uid() != first);
-        self.until(service, "put back", again).await?;
+        let is_recreated = |service: Option<&Service>| service.is_some_and(|service| service.uid() != old_uid);
+        self.wait_for(service, "put back", is_recreated).await?;
         Ok(())
     }
 }
 
 #[tokio::test]
-async fn every_object_is_made_owned_and_put_back() -> Result<()> {
-    let place = Place::new("cluster").await?;
-    let operator = place.operate();
-    let cluster = place.forming_cluster(json!({})).await?;
+async fn objects_are_created_owned_and_restored() -> Result<()> {
+    let env = TestEnv::new("cluster").await?;
+    let operator = env.start_operator();
+    let cluster = env.create_forming_cluster(json!({})).await?;
     let status = cluster.status.as_ref().unwrap();
     ensure!(status.cluster_id == cluster.uid(), "a new cluster takes the object's uid");
     ensure!(status.observed_generation == cluster.metadata.generation);
 
-    let set = place.api::<StatefulSet>().get("prod-s0").await?;
+    let set = env.api::<StatefulSet>().get("prod-s0").await?;
     let pod = set.spec.as_ref().unwrap().template.spec.as_ref().unwrap();
     let config = pod.volumes.iter().flatten().find_map(|volume| volume.config_map.as_ref()).unwrap();
     let owners = [
         set.metadata.clone(),
-        place.api::<Service>().get("prod").await?.metadata,
-        place.api::<Service>().get("prod-peers").await?.metadata,
-        place.api::<Service>().get("prod-primary").await?.metadata,
-        place.api::<ConfigMap>().get(&config.name).await?.metadata,
-        place.api::<NetworkPolicy>().get("prod").await?.metadata,
-        place.api::<PodDisruptionBudget>().get("prod-s0").await?.metadata,
-        place.api::<Secret>().get("prod-ca").await?.metadata,
-        place.api::<Secret>().get("prod-jwt").await?.metadata,
-        place.api::<Secret>().get("prod-peer-tls").await?.metadata,
-        place.api::<Secret>().get("prod-operator-tls").await?.metadata,
+        env.api::<Service>().get("prod").await?.metadata,
+        env.api::<Service>().get("prod-peers").await?.metadata,
+        env.api::<Service>().get("prod-primary").await?.metadata,
+        env.api::<ConfigMap>().get(&config.name).await?.metadata,
+        env.api::<NetworkPolicy>().get("prod").await?.metadata,
+        env.api::<PodDisruptionBudget>().get("prod-s0").await?.metadata,
+        env.api::<Secret>().get("prod-ca").await?.metadata,
+        env.api::<Secret>().get("prod-jwt").await?.metadata,
+        env.api::<Secret>().get("prod-peer-tls").await?.metadata,
+        env.api::<Secret>().get("prod-operator-tls").await?.metadata,
     ];
     for metadata in owners {
         let owned = metadata.owner_references.iter().flatten();
@@ -85,96 +85,95 @@ async fn every_object_is_made_owned_and_put_back() -> Result<()> {
     }
 
     // Deleted and edited by hand: put back.
-    place.puts_back("prod-peers").await?;
+    env.assert_recreated("prod-peers").await?;
     let other = json!({ "spec": { "selector": { "app.kubernetes.io/instance": "other" } } });
-    place.edit::<Service>("prod", other).await?;
-    let mended = |service: Option<&Service>| {
+    env.edit::<Service>("prod", other).await?;
+    let is_reverted = |service: Option<&Service>| {
         let selector = service.and_then(|service| service.spec.as_ref()?.selector.as_ref());
         let instance = selector.and_then(|selector| selector.get("app.kubernetes.io/instance"));
         instance.is_some_and(|instance| instance == "prod")
     };
-    place.until("prod", "mended", mended).await?;
+    env.wait_for("prod", "mended", is_reverted).await?;
     operator.stop().await
 }
 
 #[tokio::test]
-async fn a_secret_of_a_running_cluster_is_not_made_anew_in_silence() -> Result<()> {
-    let (place, _) = volumes::left_forming("1.0.0", json!({})).await?;
-    place.delete::<Secret>("prod-jwt").await?;
-    let operator = place.operate();
-    let words = ["prod-jwt", "restore it from a backup"];
-    place.until_cluster(ConditionType::DEGRADED, "SecretLost", &words).await?;
-    ensure!(place.api::<Secret>().get_opt("prod-jwt").await?.is_none());
+async fn lost_signing_key_is_reported_and_not_regenerated() -> Result<()> {
+    let (env, _) = volumes::env_with_forming_cluster("1.0.0", json!({})).await?;
+    env.delete::<Secret>("prod-jwt").await?;
+    let operator = env.start_operator();
+    let fragments = ["prod-jwt", "restore it from a backup"];
+    env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &fragments).await?;
+    ensure!(env.api::<Secret>().get_opt("prod-jwt").await?.is_none());
     operator.stop().await
 }
 
 #[tokio::test]
-async fn what_belongs_to_others_is_told_and_left_alone() -> Result<()> {
-    let place = Place::new("cluster").await?;
-    let theirs = json!({ "selector": { "app": "theirs" }, "ports": [{ "port": 1 }] });
-    let before: Service = place
-        .create(json!({ "metadata": { "name": "prod-peers" }, "spec": theirs }))
+async fn foreign_object_is_reported_and_left_unchanged() -> Result<()> {
+    let env = TestEnv::new("cluster").await?;
+    let foreign_spec = json!({ "selector": { "app": "theirs" }, "ports": [{ "port": 1 }] });
+    let before: Service = env
+        .create(json!({ "metadata": { "name": "prod-peers" }, "spec": foreign_spec }))
         .await?;
-    let operator = place.operate();
-    place.create_cluster(json!({})).await?;
-    place
-        .until_cluster(ConditionType::DEGRADED, "ObjectNotOwned", &["prod-peers"])
+    let operator = env.start_operator();
+    env.create_cluster(json!({})).await?;
+    env.wait_for_cluster(ConditionType::DEGRADED, "ObjectNotOwned", &["prod-peers"])
         .await?;
-    ensure!(place.api::<Service>().get("prod-peers").await?.resource_version() == before.resource_version());
+    ensure!(env.api::<Service>().get("prod-peers").await?.resource_version() == before.resource_version());
     operator.stop().await
 }
 
 #[tokio::test]
-async fn volumes_of_others_start_nothing() -> Result<()> {
-    let place = Place::new("cluster").await?;
-    let of = |cluster: &str| json!({ "kvfleet.dev/cluster-id": cluster });
-    place.create_claim("data-prod-s0-0", of("one")).await?;
-    place.create_claim("data-prod-s0-1", of("two")).await?;
-    let operator = place.operate();
-    place.create_cluster(json!({})).await?;
-    place.until_cluster(ConditionType::DEGRADED, "ForeignVolumes", &[]).await?;
-    ensure!(place.api::<StatefulSet>().get_opt("prod-s0").await?.is_none(), "nothing may start");
+async fn volumes_of_different_clusters_block_startup() -> Result<()> {
+    let env = TestEnv::new("cluster").await?;
+    let labels_for = |cluster: &str| json!({ "kvfleet.dev/cluster-id": cluster });
+    env.create_claim("data-prod-s0-0", labels_for("one")).await?;
+    env.create_claim("data-prod-s0-1", labels_for("two")).await?;
+    let operator = env.start_operator();
+    env.create_cluster(json!({})).await?;
+    env.wait_for_cluster(ConditionType::DEGRADED, "ForeignVolumes", &[]).await?;
+    ensure!(env.api::<StatefulSet>().get_opt("prod-s0").await?.is_none(), "nothing may start");
     // The volumes of one cluster give their id to a KvCluster that is made again.
-    let agree = json!({ "metadata": { "labels": of("one") } });
-    place.edit::<PersistentVolumeClaim>("data-prod-s0-1", agree).await?;
-    let told = place.until_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;
-    ensure!(told.status.unwrap().cluster_id.as_deref() == Some("one"));
+    let relabel = json!({ "metadata": { "labels": labels_for("one") } });
+    env.edit::<PersistentVolumeClaim>("data-prod-s0-1", relabel).await?;
+    let healthy = env.wait_for_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;
+    ensure!(healthy.status.unwrap().cluster_id.as_deref() == Some("one"));
     operator.stop().await
 }
 
 #[tokio::test]
-async fn one_replica_is_active_and_a_released_lease_is_taken_before_it_expires() -> Result<()> {
-    let place = Place::new("cluster").await?;
+async fn standby_acquires_released_lease_before_expiry() -> Result<()> {
+    let env = TestEnv::new("cluster").await?;
     // The lease outlasts every timeout of this test, so the second replica gets it only if the first one releases it.
-    let first = place.operate_with(Config {
+    let first = env.start_operator_with(Config {
         lease_duration: Duration::from_secs(300),
-        ..place.config()
+        ..env.config()
     });
-    place.until_lease("one").await?;
-    let second = place.operate_with(Config {
+    env.wait_for_lease("one").await?;
+    let second = env.start_operator_with(Config {
         pod_name: "two".to_owned(),
-        ..place.config()
+        ..env.config()
     });
-    place.forming_cluster(json!({})).await?;
-    let begun = std::time::Instant::now();
+    env.create_forming_cluster(json!({})).await?;
+    let start = std::time::Instant::now();
     first.stop().await?;
-    place.until_lease("two").await?;
-    time_limit::check("takeover of a released lease", begun.elapsed(), Duration::from_secs(8));
+    env.wait_for_lease("two").await?;
+    time_limit::check("takeover of a released lease", start.elapsed(), Duration::from_secs(8));
     second.stop().await
 }
 
 #[tokio::test]
-async fn a_replica_whose_lease_is_taken_stands_by_and_takes_it_back_when_it_has_run_out() -> Result<()> {
-    let place = Place::new("cluster").await?;
-    let operator = place.operate();
-    place.until_lease("one").await?;
-    let begun = std::time::Instant::now();
+async fn replica_reacquires_lost_lease_after_expiry() -> Result<()> {
+    let env = TestEnv::new("cluster").await?;
+    let operator = env.start_operator();
+    env.wait_for_lease("one").await?;
+    let start = std::time::Instant::now();
     let stolen = json!({ "spec": { "holderIdentity": "thief", "leaseDurationSeconds": 4 } });
-    place.edit::<Lease>("kvfleet", stolen).await?;
-    place.until_lease("one").await?;
-    ensure!(begun.elapsed() >= Duration::from_secs(4), "{:?}", begun.elapsed());
-    place.forming_cluster(json!({})).await?;
-    place.delete::<Lease>("kvfleet").await?;
-    place.until_lease("one").await?;
+    env.edit::<Lease>("kvfleet", stolen).await?;
+    env.wait_for_lease("one").await?;
+    ensure!(start.elapsed() >= Duration::from_secs(4), "{:?}", start.elapsed());
+    env.create_forming_cluster(json!({})).await?;
+    env.delete::<Lease>("kvfleet").await?;
+    env.wait_for_lease("one").await?;
     operator.stop().await
 }

@@ -5,18 +5,18 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[path = "support/place.rs"]
-mod place;
+mod env;
 
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result, bail, ensure};
+use env::TestEnv;
 use kube::{
     api::{GetParams, Patch, PatchParams, PostParams},
     core::{DynamicObject, Request},
 };
 use kvfleet_crds::KvCluster;
 use kvfleet_units::{duration, quantity};
-use place::Place;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -39,7 +39,7 @@ fn documents(text: &str) -> Result<Vec<Value>> {
 }
 
 /// Creates the object, or replaces the one of its name, with the strict validation of fields that `kubectl apply` asks for.
-async fn submit(Place { client, namespace, .. }: &Place, document: &Value) -> kube::Result<DynamicObject> {
+async fn submit(TestEnv { client, namespace, .. }: &TestEnv, document: &Value) -> kube::Result<DynamicObject> {
     let text = |pointer: &str| document.pointer(pointer).and_then(Value::as_str).unwrap();
     let plural = format!("{}s", text("/kind").to_lowercase());
     let path = format!("/apis/{}/namespaces/{namespace}/{plural}", text("/apiVersion"));
@@ -59,11 +59,11 @@ async fn submit(Place { client, namespace, .. }: &Place, document: &Value) -> ku
             *request.uri_mut() = format!("{path}/{name}?fieldValidation=Strict").parse().unwrap();
             client.request(request).await
         }
-        answer => answer,
+        result => result,
     }
 }
 
-async fn refused(place: &Place, text: &str) -> Result<()> {
+async fn assert_rejected(env: &TestEnv, text: &str) -> Result<()> {
     let expected = text
         .lines()
         .next()
@@ -72,10 +72,10 @@ async fn refused(place: &Place, text: &str) -> Result<()> {
     let mut documents = documents(text)?;
     let bad = documents.pop().context("no document")?;
     for good in documents {
-        let taken = submit(place, &good).await;
-        taken.context("a document before the last was refused")?;
+        let result = submit(env, &good).await;
+        result.context("a document before the last was refused")?;
     }
-    match submit(place, &bad).await {
+    match submit(env, &bad).await {
         Ok(_) => bail!("accepted"),
         Err(kube::Error::Api(status)) => {
             ensure!(status.message.contains(expected), "expected `{expected}`, got `{}`", status.message);
@@ -86,12 +86,12 @@ async fn refused(place: &Place, text: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn every_invalid_manifest_is_refused_with_its_message() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
+async fn invalid_manifests_are_rejected_with_expected_message() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
     let manifests = manifests("e2e/fixtures/invalid")?;
     let (files, mut failures) = (manifests.len(), Vec::new());
     for (path, text) in manifests {
-        if let Err(failure) = refused(&place, &text).await {
+        if let Err(failure) = assert_rejected(&env, &text).await {
             failures.push(format!("{path}: {failure:#}"));
         }
     }
@@ -101,29 +101,29 @@ async fn every_invalid_manifest_is_refused_with_its_message() -> Result<()> {
 }
 
 #[tokio::test]
-async fn every_example_is_taken() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
-    let mut taken = 0;
+async fn examples_are_accepted() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    let mut accepted = 0;
     for (path, text) in manifests("examples")? {
         for document in documents(&text)? {
-            submit(&place, &document).await.context(path.clone())?;
-            taken += 1;
+            submit(&env, &document).await.context(path.clone())?;
+            accepted += 1;
         }
     }
-    ensure!(taken >= 6, "only {taken} documents were found");
+    ensure!(accepted >= 6, "only {accepted} documents were found");
     Ok(())
 }
 
 #[tokio::test]
-async fn the_scale_subresource_is_held_to_the_same_rules() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
-    place.create_cluster(json!({})).await?;
-    let clusters = place.api::<KvCluster>();
+async fn scale_subresource_is_validated() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    env.create_cluster(json!({})).await?;
+    let clusters = env.api::<KvCluster>();
     assert_eq!(clusters.get_scale("prod").await?.spec.and_then(|spec| spec.replicas), Some(3));
-    let to = |replicas: i32| Patch::Merge(json!({ "spec": { "replicas": replicas } }));
-    let scaled = clusters.patch_scale("prod", &PatchParams::default(), &to(5)).await?;
+    let scale_to = |replicas: i32| Patch::Merge(json!({ "spec": { "replicas": replicas } }));
+    let scaled = clusters.patch_scale("prod", &PatchParams::default(), &scale_to(5)).await?;
     assert_eq!(scaled.spec.and_then(|spec| spec.replicas), Some(5));
-    match clusters.patch_scale("prod", &PatchParams::default(), &to(4)).await {
+    match clusters.patch_scale("prod", &PatchParams::default(), &scale_to(4)).await {
         Err(kube::Error::Api(status)) => {
             ensure!(status.message.contains("replicas must be 1, 3, 5 or 7"), "{}", status.message);
             Ok(())
@@ -133,8 +133,8 @@ async fn the_scale_subresource_is_held_to_the_same_rules() -> Result<()> {
 }
 
 #[tokio::test]
-async fn unusual_values_that_can_run_are_accepted() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
+async fn unusual_valid_values_are_accepted() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
     let digest = format!("sha256:{}", "0".repeat(64));
     for mut spec in [
         json!({ "image": { "repository": "Registry.example.org:5000/a__b/kv-node.x" } }),
@@ -145,19 +145,19 @@ async fn unusual_values_that_can_run_are_accepted() -> Result<()> {
     ] {
         spec["storage"] = json!({ "size": "1Gi" });
         let cluster = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "prod" }, "spec": spec });
-        submit(&place, &cluster).await.with_context(|| spec.to_string())?;
+        submit(&env, &cluster).await.with_context(|| spec.to_string())?;
     }
     Ok(())
 }
 
 /// Whether the API server accepts a KvCluster with these fields. A refusal must name `field`.
-async fn accepts(place: &Place, field: &str, mut spec: Value) -> Result<bool> {
+async fn accepts(env: &TestEnv, field: &str, mut spec: Value) -> Result<bool> {
     if spec.get("storage").is_none() {
         spec["storage"] = json!({ "size": "1Gi" });
     }
     let document = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "metadata": { "name": "probe" }, "spec": spec });
     let dry_run = PatchParams::apply("tests").dry_run().validation_strict();
-    match place.api::<KvCluster>().patch("probe", &dry_run, &Patch::Apply(&document)).await {
+    match env.api::<KvCluster>().patch("probe", &dry_run, &Patch::Apply(&document)).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 422 && status.message.contains(field) => Ok(false),
         Err(other) => Err(other).context(document),
@@ -165,22 +165,22 @@ async fn accepts(place: &Place, field: &str, mut spec: Value) -> Result<bool> {
 }
 
 #[tokio::test]
-async fn the_schema_and_the_operator_read_durations_and_quantities_alike() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
+async fn schema_and_operator_agree_on_durations_and_quantities() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
     let durations = "|7d|1w|1.5h|.5d|0.5w3.5d|6d23h59m60s|6d24h1ms|1w1ms|7.01d|1.01w|1m|59.9s|0.001d|0.0001d|30m1h|1s1s1m|60000ms|\
                      1h1d|1d1d|0d0w|1y|1.h|1..5h|1,5h|1D|d|5|-1d|1d 1h|1000000us";
     for text in durations.split('|') {
-        let wanted = duration::milliseconds(text).is_ok_and(|millis| (60_000..=604_800_000).contains(&millis));
+        let expected = duration::milliseconds(text).is_ok_and(|millis| (60_000..=604_800_000).contains(&millis));
         let spec = json!({ "expiry": { "historyRetention": text } });
-        assert_eq!(accepts(&place, "historyRetention", spec).await?, wanted, "{text}");
+        assert_eq!(accepts(&env, "historyRetention", spec).await?, expected, "{text}");
     }
     let quantities =
         "|1.5Mi|.5Mi|1.1Ki|0.9Ki|8.0Mi|8.01Mi|0.001Gi|1.5M|1.5e3|1e+06|1e6|2048|2048.5|2.Ki|.Ki|1.2.3Mi|1,5Mi|2048000m|1e-3|1.5MB";
     for text in quantities.split('|') {
-        let wanted = quantity::parse(text).is_ok_and(|bytes| (1 << 10..=8 << 20).contains(&bytes));
+        let expected = quantity::parse(text).is_ok_and(|bytes| (1 << 10..=8 << 20).contains(&bytes));
         assert_eq!(
-            accepts(&place, "scanBytes", json!({ "limits": { "scanBytes": text } })).await?,
-            wanted,
+            accepts(&env, "scanBytes", json!({ "limits": { "scanBytes": text } })).await?,
+            expected,
             "{text}"
         );
     }
@@ -188,52 +188,52 @@ async fn the_schema_and_the_operator_read_durations_and_quantities_alike() -> Re
 }
 
 #[tokio::test]
-async fn rules_between_fields_compare_days_and_fractions() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
-    for (default, max, wanted) in [
+async fn cross_field_rules_compare_days_and_fractions() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    for (default, max, expected) in [
         ("7d", "1w", true),
         ("168h", "7d", true),
         ("1.5d", "35h", false),
         ("2w", "13d23h", false),
     ] {
         let spec = json!({ "tenancy": { "defaults": { "ttl": { "default": default, "max": max } } } });
-        assert_eq!(accepts(&place, "ttl.default", spec).await?, wanted, "{default} {max}");
+        assert_eq!(accepts(&env, "ttl.default", spec).await?, expected, "{default} {max}");
     }
-    for (election, wanted) in [("1.5s", true), ("1.499s", false)] {
+    for (election, expected) in [("1.5s", true), ("1.499s", false)] {
         let spec = json!({ "replication": { "heartbeatInterval": "0.25s", "electionTimeout": election } });
-        assert_eq!(accepts(&place, "electionTimeout", spec).await?, wanted, "{election}");
+        assert_eq!(accepts(&env, "electionTimeout", spec).await?, expected, "{election}");
     }
-    for (amount, wanted) in [("2Gi", true), ("1.9Gi", false)] {
+    for (amount, expected) in [("2Gi", true), ("1.9Gi", false)] {
         let spec = json!({ "storage": { "size": "1.5Gi", "engine": "memory" }, "resources": { "limits": { "memory": amount } } });
-        assert_eq!(accepts(&place, "resources.limits.memory", spec).await?, wanted, "{amount}");
+        assert_eq!(accepts(&env, "resources.limits.memory", spec).await?, expected, "{amount}");
     }
-    for (max, wanted) in [("1536Mi", true), ("1.4Gi", false)] {
+    for (max, expected) in [("1536Mi", true), ("1.4Gi", false)] {
         let spec = json!({ "storage": { "size": "1.5Gi", "autoGrow": { "max": max } } });
-        assert_eq!(accepts(&place, "autoGrow.max", spec).await?, wanted, "{max}");
+        assert_eq!(accepts(&env, "autoGrow.max", spec).await?, expected, "{max}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_schedule_is_refused_only_if_it_cannot_open() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
-    let opens =
+async fn schedule_is_rejected_only_if_it_never_matches() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    let valid =
         "0 2 * * SAT|*/15 0-23/2 1,15 jan-Jun mon-FRI|5/10 02 * * 0,7|0 0 29 2 *|0 0 31 2 MON|0 0 31 2,3 *|0 0 30,31 4 *|59  23 31 12 7";
-    let never =
+    let invalid =
         "0 0 30 2 *|0 0 30-31 FEB *|0 0 31 4,jun,11 */2|60 * * * *|* * 0 * *|* * 32 * *|* * * 13 *|* * * * 8|*/0 * * * *|* * * * sa";
-    for (schedules, wanted) in [(opens, true), (never, false)] {
+    for (schedules, expected) in [(valid, true), (invalid, false)] {
         for schedule in schedules.split('|') {
             let spec = json!({ "maintenance": { "window": { "schedule": schedule, "duration": "1d" } } });
-            assert_eq!(accepts(&place, "window.schedule", spec).await?, wanted, "{schedule}");
+            assert_eq!(accepts(&env, "window.schedule", spec).await?, expected, "{schedule}");
         }
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn an_otlp_endpoint_is_a_base_url_with_a_port() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
-    for (otlp, wanted) in [
+async fn otlp_endpoint_must_be_a_base_url_with_port() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    for (otlp, expected) in [
         (json!({ "endpoint": "http://collector.monitoring:4318" }), true),
         (
             json!({ "endpoint": "https://[fd00::1]:443/otlp", "caSecretName": "ca", "headersSecretName": "a.b" }),
@@ -248,30 +248,30 @@ async fn an_otlp_endpoint_is_a_base_url_with_a_port() -> Result<()> {
             false,
         ),
     ] {
-        assert_eq!(accepts(&place, "otlp.", json!({ "otlp": otlp })).await?, wanted, "{otlp}");
+        assert_eq!(accepts(&env, "otlp.", json!({ "otlp": otlp })).await?, expected, "{otlp}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn plan_reads_utf16_and_names_a_legacy_encoding() -> Result<()> {
-    let place = Place::new("invalid-manifests").await?;
+async fn plan_reads_utf16_and_reports_legacy_encoding() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
     let plan = |bytes: Vec<u8>| -> Result<std::process::Output> {
         let file = tempfile::NamedTempFile::new()?;
         fs::write(&file, bytes)?;
         let mut command = std::process::Command::new(std::env::var("CARGO_BIN_EXE_kvfleet-operator")?);
         command.env("KUBECONFIG", std::env::var("KVFLEET_TEST_KUBECONFIG")?);
-        Ok(command.args(["plan", "-n", &place.namespace, "-f"]).arg(file.path()).output()?)
+        Ok(command.args(["plan", "-n", &env.namespace, "-f"]).arg(file.path()).output()?)
     };
     let manifest = "# Zoë\r\n{apiVersion: kvfleet.dev/v1alpha1, kind: KvCluster, metadata: {name: a}, spec: {storage: {size: 1.5Gi}}}\r\n";
     let clean = plan(manifest.into())?;
     ensure!(clean.status.success(), "{clean:?}");
-    let marked = format!("\u{FEFF}{manifest}");
+    let with_bom = format!("\u{FEFF}{manifest}");
     assert_eq!(
-        plan(marked.encode_utf16().flat_map(u16::to_le_bytes).collect())?.stdout,
+        plan(with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect())?.stdout,
         clean.stdout
     );
-    assert_eq!(plan(marked.into())?.stdout, clean.stdout);
+    assert_eq!(plan(with_bom.into())?.stdout, clean.stdout);
     let latin1 = plan(manifest.chars().map(|character| u8::try_from(character).unwrap()).collect())?;
     ensure!(String::from_utf8_lossy(&latin1.stderr).contains("Latin-1"), "{latin1:?}");
     Ok(())

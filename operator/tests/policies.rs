@@ -4,16 +4,17 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+#[path = "support/place.rs"]
+mod env;
 #[path = "policies/escalation.rs"]
 mod escalation;
 #[path = "policies/options.rs"]
 mod options;
-#[path = "support/place.rs"]
-mod place;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use env::{TIMEOUT, TestEnv};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
@@ -28,18 +29,17 @@ use kube::{
 };
 use kvfleet_crds::{KvCluster, Tenant};
 use kvfleet_operator::{config::Config, runtime::apply::Object};
-use place::{PATIENCE, Place};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Applies what the chart has of rights and policies, for a release in the place's namespace that looks after it alone.
-async fn install(place: &Place, release: &str) -> Result<()> {
+async fn apply_rbac_and_policies(env: &TestEnv, release: &str) -> Result<()> {
     let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
     let rendered = std::process::Command::new("helm")
-        .args(["template", release, chart, "--no-hooks", "--namespace", &place.namespace])
+        .args(["template", release, chart, "--no-hooks", "--namespace", &env.namespace])
         .args([
             "--set",
-            &format!("watchNamespaces={{{}}}", place.namespace),
+            &format!("watchNamespaces={{{}}}", env.namespace),
             "--set",
             "crds.install=false",
         ])
@@ -61,8 +61,8 @@ async fn install(place: &Place, release: &str) -> Result<()> {
         };
         let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, &kind), &plural);
         let api: Api<DynamicObject> = match text("/metadata/namespace").as_str() {
-            "" => Api::all_with(place.client.clone(), &resource),
-            namespace => Api::namespaced_with(place.client.clone(), namespace, &resource),
+            "" => Api::all_with(env.client.clone(), &resource),
+            namespace => Api::namespaced_with(env.client.clone(), namespace, &resource),
         };
         let parameters = PatchParams::apply("kvfleet-tests").force();
         api.patch(&text("/metadata/name"), &parameters, &Patch::Apply(&object)).await?;
@@ -71,26 +71,26 @@ async fn install(place: &Place, release: &str) -> Result<()> {
 }
 
 /// Installs a release for the place. Gives its name, and the way to the API server as its account.
-async fn release(place: &Place) -> Result<(String, kube::Config)> {
-    let release = format!("kvfleet-{}", place.namespace.rsplit('-').next().unwrap());
-    install(place, &release).await?;
-    let mut kubernetes = place.kubernetes.clone();
-    kubernetes.auth_info.impersonate = Some(format!("system:serviceaccount:{}:{release}", place.namespace));
-    Ok((release, kubernetes))
+async fn install_release(env: &TestEnv) -> Result<(String, kube::Config)> {
+    let release = format!("kvfleet-{}", env.namespace.rsplit('-').next().unwrap());
+    apply_rbac_and_policies(env, &release).await?;
+    let mut kube_config = env.kube_config.clone();
+    kube_config.auth_info.impersonate = Some(format!("system:serviceaccount:{}:{release}", env.namespace));
+    Ok((release, kube_config))
 }
 
 /// A policy refuses the request. All are dry runs, which pass admission and change nothing, so they may be repeated: a policy that was just
 /// made is in force a moment later.
-async fn refused<T, F>(what: &str, request: impl Fn() -> F) -> Result<()>
+async fn assert_rejected<T, F>(description: &str, request: impl Fn() -> F) -> Result<()>
 where
     F: Future<Output = kube::Result<T>>,
 {
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
         match request().await {
-            Ok(_) => ensure!(begun.elapsed() < Duration::from_secs(10), "{what}: was let through"),
+            Ok(_) => ensure!(start.elapsed() < Duration::from_secs(10), "{description}: was let through"),
             Err(kube::Error::Api(status)) if status.message.contains("ValidatingAdmissionPolicy 'kvfleet-") => return Ok(()),
-            Err(error) => return Err(error).context(format!("{what}: refused by something else")),
+            Err(error) => return Err(error).context(format!("{description}: refused by something else")),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -116,7 +116,7 @@ fn pod_spec() -> Value {
     })
 }
 
-fn set_spec(template: &Value) -> Value {
+fn statefulset_spec(template: &Value) -> Value {
     json!({
         "serviceName": "x",
         "selector": { "matchLabels": { "a": "b" } },
@@ -124,45 +124,45 @@ fn set_spec(template: &Value) -> Value {
     })
 }
 
-fn of<K: serde::de::DeserializeOwned>(object: Value) -> K {
+fn from_json<K: serde::de::DeserializeOwned>(object: Value) -> K {
     serde_json::from_value(object).unwrap()
 }
 
 #[tokio::test]
-async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
-    let place = Place::new("policies").await?;
-    let (release, kubernetes) = release(&place).await?;
-    let account = Client::try_from(kubernetes.clone())?;
-    let all: ClusterRoleBinding = of(json!({
+async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
+    let env = TestEnv::new("policies").await?;
+    let (release, kube_config) = install_release(&env).await?;
+    let account = Client::try_from(kube_config.clone())?;
+    let admin_binding: ClusterRoleBinding = from_json(json!({
         "metadata": { "name": format!("{release}-test") },
         "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin" },
-        "subjects": [{ "kind": "ServiceAccount", "name": release, "namespace": place.namespace }],
+        "subjects": [{ "kind": "ServiceAccount", "name": release, "namespace": env.namespace }],
     }));
 
     // With no more rights than the chart gives.
-    let operator = place.operate_as(
-        kubernetes,
+    let operator = env.start_operator_as(
+        kube_config,
         Config {
             lease_name: release.clone(),
-            ..place.config()
+            ..env.config()
         },
     );
-    let cluster = place.forming_cluster(json!({})).await?;
-    place.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
-    place.api::<StatefulSet>().get("prod-s0").await?;
-    let carries = |tenant: Option<&Tenant>| {
+    let cluster = env.create_forming_cluster(json!({})).await?;
+    env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
+    env.api::<StatefulSet>().get("prod-s0").await?;
+    let is_reconciled = |tenant: Option<&Tenant>| {
         tenant.is_some_and(|tenant| !tenant.finalizers().is_empty() && tenant.status.iter().any(|status| !status.conditions.is_empty()))
     };
-    place.until("acme", "with its finalizer", carries).await?;
+    env.wait_for("acme", "with its finalizer", is_reconciled).await?;
     operator.stop().await?;
 
     // With every right there is, only the policies are left.
-    Api::<ClusterRoleBinding>::all(place.client.clone())
-        .create(&PostParams::default(), &all)
+    Api::<ClusterRoleBinding>::all(env.client.clone())
+        .create(&PostParams::default(), &admin_binding)
         .await?;
-    let pods: Api<Pod> = Api::namespaced(account.clone(), &place.namespace);
-    let sets: Api<StatefulSet> = Api::namespaced(account.clone(), &place.namespace);
-    let config_maps: Api<ConfigMap> = Api::namespaced(account.clone(), &place.namespace);
+    let pods: Api<Pod> = Api::namespaced(account.clone(), &env.namespace);
+    let sets: Api<StatefulSet> = Api::namespaced(account.clone(), &env.namespace);
+    let config_maps: Api<ConfigMap> = Api::namespaced(account.clone(), &env.namespace);
     let post = PostParams::default();
     let merge = PatchParams::default();
     let dry = (
@@ -174,20 +174,20 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
         DeleteParams::default().dry_run(),
     );
 
-    let theirs = json!({ "name": "theirs", "labels": { "app": "theirs" } });
-    place.create::<Pod>(json!({ "metadata": theirs, "spec": pod_spec() })).await?;
-    place.create::<Pod>(owned("prod-s0-0", &cluster, pod_spec())).await?;
+    let foreign = json!({ "name": "theirs", "labels": { "app": "theirs" } });
+    env.create::<Pod>(json!({ "metadata": foreign, "spec": pod_spec() })).await?;
+    env.create::<Pod>(owned("prod-s0-0", &cluster, pod_spec())).await?;
     let role = Patch::Merge(json!({ "metadata": { "labels": { "kvfleet.dev/role": "primary" } } }));
     // The rights and the policies take a moment.
-    let begun = Instant::now();
+    let start = Instant::now();
     while let Err(error) = pods.patch("prod-s0-0", &merge, &role).await {
-        ensure!(begun.elapsed() < PATIENCE, "the label of a member: {error}");
+        ensure!(start.elapsed() < TIMEOUT, "the label of a member: {error}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let image = Patch::Strategic(json!({ "spec": { "containers": [{ "name": "kvnode", "image": "example.org/evil:1" }] } }));
-    refused("another pod's label", || pods.patch("theirs", &dry.0, &role)).await?;
-    refused("another pod", || pods.delete("theirs", &dry.2)).await?;
-    refused("a member's image", || pods.patch("prod-s0-0", &dry.0, &image)).await?;
+    assert_rejected("another pod's label", || pods.patch("theirs", &dry.0, &role)).await?;
+    assert_rejected("another pod", || pods.delete("theirs", &dry.2)).await?;
+    assert_rejected("a member's image", || pods.patch("prod-s0-0", &dry.0, &image)).await?;
     for change in [
         json!({ "labels": { "app.kubernetes.io/instance": "x" } }),
         json!({ "ownerReferences": [{ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "name": "other", "uid": "u" }] }),
@@ -196,24 +196,24 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
         json!({ "finalizers": ["example.org/stay"] }),
     ] {
         let patch = Patch::Merge(json!({ "metadata": change }));
-        refused(&format!("{change} of a member"), || pods.patch("prod-s0-0", &dry.0, &patch)).await?;
+        assert_rejected(&format!("{change} of a member"), || pods.patch("prod-s0-0", &dry.0, &patch)).await?;
     }
-    let new: Pod = of(owned("new", &cluster, pod_spec()));
-    refused("a new pod", || pods.create(&dry.1, &new)).await?;
-    let gone = DeleteParams::default().grace_period(0);
-    pods.delete("prod-s0-0", &gone).await.context("a member's pod")?;
+    let new: Pod = from_json(owned("new", &cluster, pod_spec()));
+    assert_rejected("a new pod", || pods.create(&dry.1, &new)).await?;
+    let immediately = DeleteParams::default().grace_period(0);
+    pods.delete("prod-s0-0", &immediately).await.context("a member's pod")?;
 
-    place.create::<ConfigMap>(json!({ "metadata": { "name": "theirs" } })).await?;
+    env.create::<ConfigMap>(json!({ "metadata": { "name": "theirs" } })).await?;
     let label = Patch::Merge(json!({ "metadata": { "labels": { "app.kubernetes.io/managed-by": "kvfleet-operator" } } }));
-    refused("another's ConfigMap", || config_maps.delete("theirs", &dry.2)).await?;
-    refused("a label on another's ConfigMap", || config_maps.patch("theirs", &dry.0, &label)).await?;
-    let plain: ConfigMap = of(json!({ "metadata": { "name": "plain" } }));
-    refused("a ConfigMap without the label", || config_maps.create(&dry.1, &plain)).await?;
-    let services: Api<Service> = Api::namespaced(account.clone(), &place.namespace);
-    let off = Patch::Merge(json!({ "metadata": { "labels": { "app.kubernetes.io/managed-by": null } } }));
-    refused("the label off a Service", || services.patch("prod", &dry.0, &off)).await?;
+    assert_rejected("another's ConfigMap", || config_maps.delete("theirs", &dry.2)).await?;
+    assert_rejected("a label on another's ConfigMap", || config_maps.patch("theirs", &dry.0, &label)).await?;
+    let plain: ConfigMap = from_json(json!({ "metadata": { "name": "plain" } }));
+    assert_rejected("a ConfigMap without the label", || config_maps.create(&dry.1, &plain)).await?;
+    let services: Api<Service> = Api::namespaced(account.clone(), &env.namespace);
+    let remove_label = Patch::Merge(json!({ "metadata": { "labels": { "app.kubernetes.io/managed-by": null } } }));
+    assert_rejected("the label off a Service", || services.patch("prod", &dry.0, &remove_label)).await?;
 
-    for (what, field, value) in [
+    for (description, field, value) in [
         ("the node's network", "hostNetwork", json!(true)),
         ("the node's processes", "hostPID", json!(true)),
         (
@@ -225,81 +225,79 @@ async fn the_operator_does_its_work_and_nothing_else() -> Result<()> {
     ] {
         let mut spec = pod_spec();
         spec[field] = value;
-        let set: StatefulSet = of(owned("more", &cluster, set_spec(&spec)));
-        refused(what, || sets.create(&dry.1, &set)).await?;
+        let set: StatefulSet = from_json(owned("more", &cluster, statefulset_spec(&spec)));
+        assert_rejected(description, || sets.create(&dry.1, &set)).await?;
     }
-    let mut orphan = owned("orphan", &cluster, set_spec(&pod_spec()));
+    let mut orphan = owned("orphan", &cluster, statefulset_spec(&pod_spec()));
     orphan["metadata"]["ownerReferences"] = json!([]);
-    let orphan: StatefulSet = of(orphan);
-    refused("a set without an owner", || sets.create(&dry.1, &orphan)).await?;
-    let fine: StatefulSet = of(owned("fine", &cluster, set_spec(&pod_spec())));
-    sets.create(&post, &fine).await.context("a set of its own")?;
-    let elsewhere = Place::new("policies-elsewhere").await?;
-    let others: Api<StatefulSet> = Api::namespaced(account.clone(), &elsewhere.namespace);
-    refused("a set where no KvCluster is", || others.create(&dry.1, &fine)).await?;
+    let orphan: StatefulSet = from_json(orphan);
+    assert_rejected("a set without an owner", || sets.create(&dry.1, &orphan)).await?;
+    let valid: StatefulSet = from_json(owned("fine", &cluster, statefulset_spec(&pod_spec())));
+    sets.create(&post, &valid).await.context("a set of its own")?;
+    let other_env = TestEnv::new("policies-elsewhere").await?;
+    let other_sets: Api<StatefulSet> = Api::namespaced(account.clone(), &other_env.namespace);
+    assert_rejected("a set where no KvCluster is", || other_sets.create(&dry.1, &valid)).await?;
 
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(account.clone(), &place.namespace);
-    place.create_claim("theirs", json!({})).await?;
-    place
-        .create_claim("data-prod-s0-0", json!({ "kvfleet.dev/cluster-id": "1" }))
-        .await?;
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(account.clone(), &env.namespace);
+    env.create_claim("theirs", json!({})).await?;
+    env.create_claim("data-prod-s0-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
     let mark = Patch::Merge(json!({ "metadata": { "annotations": { "kvfleet.dev/formed": "true" } } }));
-    refused("another's claim", || claims.patch("theirs", &dry.0, &mark)).await?;
-    place.create_claim("backup-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
+    assert_rejected("another's claim", || claims.patch("theirs", &dry.0, &mark)).await?;
+    env.create_claim("backup-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
     for name in ["theirs", "backup-0"] {
-        refused(name, || claims.delete(name, &dry.2)).await?;
+        assert_rejected(name, || claims.delete(name, &dry.2)).await?;
     }
     let bind = Patch::Merge(json!({ "spec": { "volumeName": "theirs" } }));
-    refused("a claim's volume", || claims.patch("data-prod-s0-0", &dry.0, &bind)).await?;
+    assert_rejected("a claim's volume", || claims.patch("data-prod-s0-0", &dry.0, &bind)).await?;
     let protect = |on: bool| Patch::Merge(json!({ "spec": { "deletionProtection": on } }));
-    place.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
-    let as_user = place.api::<PersistentVolumeClaim>();
-    refused("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
-    let (clusters, namespaces) = (place.api::<KvCluster>(), Api::<Namespace>::all(place.client.clone()));
-    refused("a protected KvCluster", || clusters.delete("prod", &dry.2)).await?;
-    refused("its namespace", || namespaces.delete(&place.namespace, &dry.2)).await?;
-    namespaces.delete(&elsewhere.namespace, &dry.2).await.context("another namespace")?;
+    env.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
+    let as_user = env.api::<PersistentVolumeClaim>();
+    assert_rejected("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
+    let (clusters, namespaces) = (env.api::<KvCluster>(), Api::<Namespace>::all(env.client.clone()));
+    assert_rejected("a protected KvCluster", || clusters.delete("prod", &dry.2)).await?;
+    assert_rejected("its namespace", || namespaces.delete(&env.namespace, &dry.2)).await?;
+    namespaces.delete(&other_env.namespace, &dry.2).await.context("another namespace")?;
     as_user.delete("backup-0", &dry.2).await.context("a copy of a protected claim")?;
     claims.delete("data-prod-s0-0", &dry.2).await.context("a member's claim")?;
-    place.api::<KvCluster>().patch("prod", &merge, &protect(false)).await?;
+    env.api::<KvCluster>().patch("prod", &merge, &protect(false)).await?;
     claims
         .patch("data-prod-s0-0", &merge, &mark)
         .await
         .context("the mark of a member's claim")?;
-    let tenants: Api<Tenant> = Api::namespaced(account.clone(), &place.namespace);
+    let tenants: Api<Tenant> = Api::namespaced(account.clone(), &env.namespace);
     let quota = Patch::Merge(json!({ "spec": { "quota": { "keys": 7 } } }));
-    refused("a Tenant's quota", || tenants.patch("acme", &dry.0, &quota)).await?;
-    refused("a Tenant", || tenants.delete("acme", &dry.2)).await
+    assert_rejected("a Tenant's quota", || tenants.patch("acme", &dry.0, &quota)).await?;
+    assert_rejected("a Tenant", || tenants.delete("acme", &dry.2)).await
 }
 
 /// No garbage collector runs here, so the test removes the owners as `--cascade=orphan` would.
 #[tokio::test]
-async fn an_orphaned_cluster_in_memory_keeps_its_id() -> Result<()> {
-    let place = Place::new("orphaned").await?;
+async fn orphaned_memory_cluster_keeps_its_id() -> Result<()> {
+    let env = TestEnv::new("orphaned").await?;
     let spec = json!({ "storage": { "engine": "memory" } });
-    let operator = place.operate();
-    let first = place.forming_cluster(spec.clone()).await?;
+    let operator = env.start_operator();
+    let first = env.create_forming_cluster(spec.clone()).await?;
     operator.stop().await?;
-    place.delete::<KvCluster>("prod").await?;
-    remove_owners::<ConfigMap>(&place).await?;
-    remove_owners::<NetworkPolicy>(&place).await?;
-    remove_owners::<PodDisruptionBudget>(&place).await?;
-    remove_owners::<Secret>(&place).await?;
-    remove_owners::<Service>(&place).await?;
-    remove_owners::<ServiceAccount>(&place).await?;
-    remove_owners::<StatefulSet>(&place).await?;
-    let operator = place.operate();
-    let second = place.forming_cluster(spec).await?;
+    env.delete::<KvCluster>("prod").await?;
+    remove_owners::<ConfigMap>(&env).await?;
+    remove_owners::<NetworkPolicy>(&env).await?;
+    remove_owners::<PodDisruptionBudget>(&env).await?;
+    remove_owners::<Secret>(&env).await?;
+    remove_owners::<Service>(&env).await?;
+    remove_owners::<ServiceAccount>(&env).await?;
+    remove_owners::<StatefulSet>(&env).await?;
+    let operator = env.start_operator();
+    let second = env.create_forming_cluster(spec).await?;
     assert_eq!(second.status.as_ref().unwrap().cluster_id, first.uid());
-    let set = place.api::<StatefulSet>().get("prod-s0").await?;
+    let set = env.api::<StatefulSet>().get("prod-s0").await?;
     assert_eq!(set.owner_references().first().map(|owner| owner.uid.clone()), second.uid());
     operator.stop().await
 }
 
-async fn remove_owners<K: Object>(place: &Place) -> Result<()> {
-    for object in place.api::<K>().list(&ListParams::default()).await? {
+async fn remove_owners<K: Object>(env: &TestEnv) -> Result<()> {
+    for object in env.api::<K>().list(&ListParams::default()).await? {
         let orphaned = json!({ "metadata": { "ownerReferences": null } });
-        place.edit::<K>(&object.name_any(), orphaned).await?;
+        env.edit::<K>(&object.name_any(), orphaned).await?;
     }
     Ok(())
 }

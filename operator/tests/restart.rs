@@ -5,14 +5,14 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 #[path = "support/place.rs"]
-mod place;
+mod env;
 
 use anyhow::{Context, Result};
+use env::TestEnv;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use kube::{ResourceExt, api::ListParams, runtime::events::EventType};
 use kvfleet_crds::{KvCluster, Tenant};
-use kvfleet_operator::runtime::events::{Happened, Recorder};
-use place::Place;
+use kvfleet_operator::runtime::events::{EventData, Recorder};
 use serde_json::json;
 
 const CLUSTERS: [&str; 4] = ["one", "two", "three", "four"];
@@ -22,63 +22,65 @@ fn tenants() -> impl Iterator<Item = String> {
     (0..TENANTS).map(|number| format!("t{number}"))
 }
 
-async fn create(place: &Place) -> Result<()> {
+async fn create(env: &TestEnv) -> Result<()> {
     for name in CLUSTERS {
         let cluster = json!({ "metadata": { "name": name }, "spec": { "storage": { "size": "1Gi" } } });
-        place.create::<KvCluster>(cluster).await?;
+        env.create::<KvCluster>(cluster).await?;
     }
     for (name, cluster) in tenants().zip(CLUSTERS.iter().cycle()) {
         let tenant = json!({ "metadata": { "name": name }, "spec": { "clusterRef": { "name": cluster } } });
-        place.create::<Tenant>(tenant).await?;
+        env.create::<Tenant>(tenant).await?;
     }
     Ok(())
 }
 
-async fn edit(place: &Place, round: usize) -> Result<()> {
+async fn edit(env: &TestEnv, round: usize) -> Result<()> {
     let level = ["debug", "info"][round % 2];
     for name in CLUSTERS {
         let change = json!({ "spec": { "logging": { "level": level } } });
-        place.edit::<KvCluster>(name, change).await?;
+        env.edit::<KvCluster>(name, change).await?;
     }
     for name in tenants() {
         let change = json!({ "spec": { "quota": { "keys": 1_000 + round } } });
-        place.edit::<Tenant>(&name, change).await?;
+        env.edit::<Tenant>(&name, change).await?;
     }
     Ok(())
 }
 
-async fn until_all_are_seen(place: &Place) -> Result<()> {
+async fn wait_for_all_reconciled(env: &TestEnv) -> Result<()> {
     for name in CLUSTERS {
-        let seen = |cluster: &KvCluster| cluster.status.as_ref()?.observed_generation;
-        let is_seen = |cluster: Option<&KvCluster>| cluster.is_some_and(|cluster| seen(cluster) == cluster.metadata.generation);
-        place.until(name, "looked at", is_seen).await?;
+        let observed = |cluster: &KvCluster| cluster.status.as_ref()?.observed_generation;
+        let is_reconciled = |cluster: Option<&KvCluster>| cluster.is_some_and(|cluster| observed(cluster) == cluster.metadata.generation);
+        env.wait_for(name, "looked at", is_reconciled).await?;
     }
     for name in tenants() {
-        let seen = |tenant: &Tenant| tenant.status.as_ref()?.observed_generation;
-        let is_seen = |tenant: Option<&Tenant>| tenant.is_some_and(|tenant| seen(tenant) == tenant.metadata.generation);
-        place.until(&name, "looked at", is_seen).await?;
+        let observed = |tenant: &Tenant| tenant.status.as_ref()?.observed_generation;
+        let is_reconciled = |tenant: Option<&Tenant>| tenant.is_some_and(|tenant| observed(tenant) == tenant.metadata.generation);
+        env.wait_for(&name, "looked at", is_reconciled).await?;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn every_object_is_looked_at_after_each_restart() -> Result<()> {
-    let place = Place::new("restart").await?;
-    create(&place).await?;
+async fn every_object_is_reconciled_after_each_restart() -> Result<()> {
+    let env = TestEnv::new("restart").await?;
+    create(&env).await?;
     for round in 0..6 {
         // What was edited while no operator ran, and what is edited while one does.
-        let operator = place.operate();
-        until_all_are_seen(&place).await.with_context(|| format!("start {round}"))?;
-        edit(&place, 2 * round).await?;
-        until_all_are_seen(&place).await.with_context(|| format!("edit in round {round}"))?;
+        let operator = env.start_operator();
+        wait_for_all_reconciled(&env).await.with_context(|| format!("start {round}"))?;
+        edit(&env, 2 * round).await?;
+        wait_for_all_reconciled(&env)
+            .await
+            .with_context(|| format!("edit in round {round}"))?;
         operator.stop().await?;
-        edit(&place, 2 * round + 1).await?;
+        edit(&env, 2 * round + 1).await?;
     }
     Ok(())
 }
 
-async fn notes(place: &Place) -> Result<Vec<(String, Option<i32>)>> {
-    let events = place.api::<Event>().list(&ListParams::default()).await?;
+async fn event_notes(env: &TestEnv) -> Result<Vec<(String, Option<i32>)>> {
+    let events = env.api::<Event>().list(&ListParams::default()).await?;
     let mut notes: Vec<_> = events
         .into_iter()
         .map(|event| (event.note.unwrap_or_default(), event.series.map(|series| series.count)))
@@ -88,16 +90,16 @@ async fn notes(place: &Place) -> Result<Vec<(String, Option<i32>)>> {
 }
 
 #[tokio::test]
-async fn each_event_says_its_own_words_and_none_is_lost_with_an_older_one() -> Result<()> {
-    let place = Place::new("events").await?;
-    let recorder = Recorder::new(place.client.clone(), "one".to_owned());
-    let say = |note: &str| {
-        recorder.publish(Happened {
+async fn events_keep_their_own_note_and_are_recreated_after_deletion() -> Result<()> {
+    let env = TestEnv::new("events").await?;
+    let recorder = Recorder::new(env.client.clone(), "one".to_owned());
+    let publish = |note: &str| {
+        recorder.publish(EventData {
             regarding: ObjectReference {
                 api_version: Some("kvfleet.dev/v1alpha1".to_owned()),
                 kind: Some("KvCluster".to_owned()),
                 name: Some("prod".to_owned()),
-                namespace: Some(place.namespace.clone()),
+                namespace: Some(env.namespace.clone()),
                 uid: Some("1".to_owned()),
                 ..ObjectReference::default()
             },
@@ -107,18 +109,18 @@ async fn each_event_says_its_own_words_and_none_is_lost_with_an_older_one() -> R
             note: note.to_owned(),
         })
     };
-    say("b leads in place of a").await?;
-    say("c leads in place of b").await?;
-    say("c leads in place of b").await?;
-    let told = |note: &str, count| (note.to_owned(), count);
+    publish("b leads in place of a").await?;
+    publish("c leads in place of b").await?;
+    publish("c leads in place of b").await?;
+    let entry = |note: &str, count| (note.to_owned(), count);
     assert_eq!(
-        notes(&place).await?,
-        [told("b leads in place of a", None), told("c leads in place of b", Some(2))]
+        event_notes(&env).await?,
+        [entry("b leads in place of a", None), entry("c leads in place of b", Some(2))]
     );
-    for event in place.api::<Event>().list(&ListParams::default()).await? {
-        place.delete::<Event>(&event.name_any()).await?;
+    for event in env.api::<Event>().list(&ListParams::default()).await? {
+        env.delete::<Event>(&event.name_any()).await?;
     }
-    say("c leads in place of b").await?;
-    assert_eq!(notes(&place).await?, [told("c leads in place of b", None)]);
+    publish("c leads in place of b").await?;
+    assert_eq!(event_notes(&env).await?, [entry("c leads in place of b", None)]);
     Ok(())
 }

@@ -26,21 +26,21 @@ use kvfleet_identity::{Pair, Signer};
 use serde_json::{Value, json};
 
 #[path = "support/place.rs"]
-mod place;
+mod env;
 #[path = "../../proof/src/time_limit.rs"]
 mod time_limit;
 
-use place::{Operator, Place, claim_labels, member_labels};
+use env::{OperatorHandle, TestEnv, claim_labels, member_labels};
 
 /// A place with an operator, and more patience than the half minute after which trouble degrades and Secrets are looked at again.
-async fn operated() -> Result<(Place, Operator)> {
-    let mut place = Place::new("truth").await?;
-    place.patience = Duration::from_secs(75);
-    let operator = place.operate();
-    Ok((place, operator))
+async fn start_env() -> Result<(TestEnv, OperatorHandle)> {
+    let mut env = TestEnv::new("truth").await?;
+    env.timeout = Duration::from_secs(75);
+    let operator = env.start_operator();
+    Ok((env, operator))
 }
 
-impl Place {
+impl TestEnv {
     async fn secret(&self, name: &str, key: &str) -> Result<String> {
         let secret = self.api::<Secret>().get(name).await?;
         text(&secret, key).with_context(|| format!("{name} has no {key}"))
@@ -77,99 +77,99 @@ fn condition(cluster: &KvCluster, type_: ConditionType) -> (String, Option<i64>)
 
 /// A1
 #[tokio::test]
-async fn what_a_quota_refuses_is_told_for_its_generation_and_degrades_when_it_lasts() -> Result<()> {
-    let (place, operator) = operated().await?;
-    place.forming_cluster(json!({})).await?;
-    let none = json!({ "services.loadbalancers": "0" });
-    let quota = json!({ "metadata": { "name": "q" }, "spec": { "hard": none } });
-    place.create::<ResourceQuota>(quota).await?;
+async fn quota_rejection_is_reported_and_degrades_if_it_persists() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    env.create_forming_cluster(json!({})).await?;
+    let zero_quota = json!({ "services.loadbalancers": "0" });
+    let quota = json!({ "metadata": { "name": "q" }, "spec": { "hard": zero_quota } });
+    env.create::<ResourceQuota>(quota).await?;
     // What the quota's controller would count.
-    let counted = json!({ "hard": none, "used": none });
-    place.edit_status::<ResourceQuota>("q", counted).await?;
-    let balanced = json!({ "spec": { "service": { "type": "LoadBalancer" } } });
-    let edited: KvCluster = place.edit("prod", balanced).await?;
+    let quota_status = json!({ "hard": zero_quota, "used": zero_quota });
+    env.edit_status::<ResourceQuota>("q", quota_status).await?;
+    let load_balancer = json!({ "spec": { "service": { "type": "LoadBalancer" } } });
+    let edited: KvCluster = env.edit("prod", load_balancer).await?;
 
-    let words = ["exceeded quota: q"];
-    let told = place.until_cluster(ConditionType::PROGRESSING, "Applying", &words).await?;
-    ensure!(condition(&told, ConditionType::READY) == ("False".to_owned(), edited.metadata.generation));
-    ensure!(condition(&told, ConditionType::DEGRADED).0 == "False", "it may pass by itself");
-    let told = place.until_cluster(ConditionType::DEGRADED, "ApplyFailed", &words).await?;
-    ensure!(condition(&told, ConditionType::PROGRESSING).0 == "True");
+    let fragments = ["exceeded quota: q"];
+    let cluster = env.wait_for_cluster(ConditionType::PROGRESSING, "Applying", &fragments).await?;
+    ensure!(condition(&cluster, ConditionType::READY) == ("False".to_owned(), edited.metadata.generation));
+    ensure!(condition(&cluster, ConditionType::DEGRADED).0 == "False", "it may pass by itself");
+    let cluster = env.wait_for_cluster(ConditionType::DEGRADED, "ApplyFailed", &fragments).await?;
+    ensure!(condition(&cluster, ConditionType::PROGRESSING).0 == "True");
 
-    place.delete::<ResourceQuota>("q").await?;
-    place.until_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;
-    let service = place.api::<Service>().get("prod").await?;
+    env.delete::<ResourceQuota>("q").await?;
+    env.wait_for_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;
+    let service = env.api::<Service>().get("prod").await?;
     ensure!(service.spec.unwrap().type_.as_deref() == Some("LoadBalancer"), "it was tried again");
     operator.stop().await
 }
 
 /// A1, second half: a pass that ends early still says why.
 #[tokio::test]
-async fn a_tenant_that_cannot_be_written_has_a_status_that_says_so() -> Result<()> {
-    let (place, operator) = operated().await?;
-    let name = format!("{}-no-finalizers", place.namespace);
-    let policies: Api<ValidatingAdmissionPolicy> = Api::all(place.client.clone());
-    let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(place.client.clone());
+async fn failed_tenant_update_is_reported_in_status() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    let name = format!("{}-no-finalizers", env.namespace);
+    let policies: Api<ValidatingAdmissionPolicy> = Api::all(env.client.clone());
+    let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(env.client.clone());
     let policy = serde_json::from_value(json!({ "metadata": { "name": name }, "spec": {
         "matchConstraints": { "resourceRules": [{ "apiGroups": ["kvfleet.dev"], "apiVersions": ["*"], "operations": ["UPDATE"], "resources": ["tenants"] }] },
         "validations": [{ "expression": "!has(object.metadata.finalizers)", "reason": "Forbidden", "message": "no finalizers here" }],
     } }))?;
     policies.create(&PostParams::default(), &policy).await?;
-    let here = json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": place.namespace } } });
-    let spec = json!({ "policyName": name, "validationActions": ["Deny"], "matchResources": here });
+    let this_namespace = json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": env.namespace } } });
+    let spec = json!({ "policyName": name, "validationActions": ["Deny"], "matchResources": this_namespace });
     let binding = serde_json::from_value(json!({ "metadata": { "name": name }, "spec": spec }))?;
     bindings.create(&PostParams::default(), &binding).await?;
     // The API server takes a moment to enforce a policy.
     let mut enforced = false;
     for attempt in 0..300 {
         let probe = format!("probe-{attempt}");
-        place.create_tenant(&probe, &[], json!({})).await?;
+        env.create_tenant(&probe, &[], json!({})).await?;
         let change = json!({ "metadata": { "finalizers": ["example.org/x"] } });
-        if place.edit::<Tenant>(&probe, change).await.is_err() {
+        if env.edit::<Tenant>(&probe, change).await.is_err() {
             enforced = true;
             break;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(enforced, "the policy is not enforced");
-    place.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
-    let words = ["no finalizers here"];
-    place.until_tenant(ConditionType::READY, "ApplyFailed", &words).await?;
+    env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
+    let fragments = ["no finalizers here"];
+    env.wait_for_tenant(ConditionType::READY, "ApplyFailed", &fragments).await?;
     bindings.delete(&name, &DeleteParams::default()).await?;
     policies.delete(&name, &DeleteParams::default()).await?;
-    place.until_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
+    env.wait_for_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
     operator.stop().await
 }
 
 /// A8b, B5
 #[tokio::test]
-async fn keys_that_do_not_fit_are_put_right_and_a_foreign_signing_key_is_told() -> Result<()> {
-    let (place, operator) = operated().await?;
-    place.forming_cluster(json!({})).await?;
-    let published = place.secret("prod-jwt", "jwks.json").await?;
-    let signing = place.secret("prod-jwt", "signing-key.pem").await?;
+async fn mismatched_keys_are_repaired_and_foreign_signing_key_is_reported() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    env.create_forming_cluster(json!({})).await?;
+    let published = env.secret("prod-jwt", "jwks.json").await?;
+    let signing_key = env.secret("prod-jwt", "signing-key.pem").await?;
     for (name, key) in [
         ("prod-operator-tls", "tls.key"),
         ("prod-peer-tls", "tls.key"),
         ("prod-jwt", "jwks.json"),
     ] {
-        place.edit::<Secret>(name, json!({ "stringData": { key: "x" } })).await?;
+        env.edit::<Secret>(name, json!({ "stringData": { key: "x" } })).await?;
     }
     for name in ["prod-operator-tls", "prod-peer-tls"] {
-        let fits = |secret: Option<&Secret>| {
+        let is_valid = |secret: Option<&Secret>| {
             let pair = secret.and_then(|secret| Some((text(secret, "tls.crt")?, text(secret, "tls.key")?)));
             pair.is_some_and(|(certificate, key)| Pair { certificate, key }.belongs_together())
         };
-        place.until(name, "put right", fits).await?;
+        env.wait_for(name, "put right", is_valid).await?;
     }
-    let again = |secret: Option<&Secret>| secret.and_then(|secret| text(secret, "jwks.json")) == Some(published.clone());
-    place.until("prod-jwt", "published again", again).await?;
-    ensure!(place.secret("prod-jwt", "signing-key.pem").await? == signing);
+    let is_republished = |secret: Option<&Secret>| secret.and_then(|secret| text(secret, "jwks.json")) == Some(published.clone());
+    env.wait_for("prod-jwt", "published again", is_republished).await?;
+    ensure!(env.secret("prod-jwt", "signing-key.pem").await? == signing_key);
 
     let other = json!({ "stringData": { "signing-key.pem": Signer::generate()? } });
-    place.edit::<Secret>("prod-jwt", other).await?;
-    place.until_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-jwt"]).await?;
-    let kept = place.secret("prod-jwt", "jwks.json").await?;
+    env.edit::<Secret>("prod-jwt", other).await?;
+    env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-jwt"]).await?;
+    let kept = env.secret("prod-jwt", "jwks.json").await?;
     ensure!(kept == published, "what members verify with is left alone");
     operator.stop().await
 }
@@ -187,142 +187,142 @@ fn owned(uid: &str) -> impl Fn(Option<&Secret>) -> bool + Send + Sync {
 
 /// The next step of a person may be to delete the KvCluster: the key that signs must not go with it because the authority is spoilt.
 #[tokio::test]
-async fn a_spoilt_authority_is_told_after_both_keys_are_bound_to_the_volumes() -> Result<()> {
-    let (place, operator) = operated().await?;
-    let id = place.forming_cluster(json!({})).await?.uid().unwrap();
-    let spoilt = json!({ "stringData": { "tls.key": "x" } });
-    place.edit::<Secret>("prod-ca", spoilt).await?;
-    place.create_claims(&id).await?;
-    place.until_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-ca"]).await?;
+async fn corrupt_ca_is_reported_and_claims_still_own_both_keys() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    let id = env.create_forming_cluster(json!({})).await?.uid().unwrap();
+    let corruption = json!({ "stringData": { "tls.key": "x" } });
+    env.edit::<Secret>("prod-ca", corruption).await?;
+    env.create_claims(&id).await?;
+    env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-ca"]).await?;
     for name in ["prod-jwt", "prod-ca"] {
-        place.until(name, "owned by the claims", owned(&id)).await?;
+        env.wait_for(name, "owned by the claims", owned(&id)).await?;
     }
-    ensure!(place.secret("prod-ca", "tls.key").await? == "x", "what is spoilt is left as it is");
+    ensure!(env.secret("prod-ca", "tls.key").await? == "x", "what is spoilt is left as it is");
     operator.stop().await
 }
 
 /// C5
 #[tokio::test]
-async fn the_signing_key_and_the_authority_live_as_long_as_the_volumes() -> Result<()> {
-    let (place, operator) = operated().await?;
-    let id = place.forming_cluster(json!({})).await?.uid().unwrap();
-    place.create_claims(&id).await?;
+async fn signing_key_and_ca_live_as_long_as_the_volumes() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    let id = env.create_forming_cluster(json!({})).await?.uid().unwrap();
+    env.create_claims(&id).await?;
     let kept = ["prod-jwt", "prod-ca"];
     for name in kept {
-        place.until(name, "owned by the claims", owned(&id)).await?;
+        env.wait_for(name, "owned by the claims", owned(&id)).await?;
     }
-    let signing = place.secret("prod-jwt", "signing-key.pem").await?;
-    let authority = place.secret("prod-ca", "tls.key").await?;
+    let signing_key = env.secret("prod-jwt", "signing-key.pem").await?;
+    let ca_key = env.secret("prod-ca", "tls.key").await?;
 
-    place.delete::<KvCluster>("prod").await?;
+    env.delete::<KvCluster>("prod").await?;
     // The garbage collector: what only the KvCluster owned is gone. What the claims own too still names it, for a while.
-    place.delete::<Secret>("prod-peer-tls").await?;
-    place.delete::<Secret>("prod-operator-tls").await?;
-    let again = place.create_cluster(json!({})).await?.uid().unwrap();
+    env.delete::<Secret>("prod-peer-tls").await?;
+    env.delete::<Secret>("prod-operator-tls").await?;
+    let new_uid = env.create_cluster(json!({})).await?.uid().unwrap();
     for name in kept {
-        place.until(name, "taken up again", owned(&again)).await?;
+        env.wait_for(name, "taken up again", owned(&new_uid)).await?;
     }
-    ensure!(place.secret("prod-jwt", "signing-key.pem").await? == signing);
-    ensure!(place.secret("prod-ca", "tls.key").await? == authority);
+    ensure!(env.secret("prod-jwt", "signing-key.pem").await? == signing_key);
+    ensure!(env.secret("prod-ca", "tls.key").await? == ca_key);
     operator.stop().await
 }
 
 /// C5
 #[tokio::test]
-async fn the_secret_of_other_data_is_neither_used_nor_written_over() -> Result<()> {
-    let (place, operator) = operated().await?;
+async fn secret_of_another_cluster_is_neither_used_nor_overwritten() -> Result<()> {
+    let (env, operator) = start_env().await?;
     let labels = json!({ "app.kubernetes.io/managed-by": "kvfleet-operator", "kvfleet.dev/cluster-id": "another" });
     let secret = json!({ "metadata": { "name": "prod-ca", "labels": labels }, "stringData": { "tls.key": "x" } });
-    let secret: Secret = place.create(secret).await?;
-    place.create_cluster(json!({})).await?;
-    let words = ["belongs to the data of cluster another"];
-    place.until_cluster(ConditionType::DEGRADED, "SecretLost", &words).await?;
-    ensure!(place.api::<Secret>().get("prod-ca").await?.resource_version() == secret.resource_version());
+    let secret: Secret = env.create(secret).await?;
+    env.create_cluster(json!({})).await?;
+    let fragments = ["belongs to the data of cluster another"];
+    env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &fragments).await?;
+    ensure!(env.api::<Secret>().get("prod-ca").await?.resource_version() == secret.resource_version());
     operator.stop().await
 }
 
 /// C3, A16
 #[tokio::test]
-async fn pods_that_never_were_ready_under_an_earlier_spec_are_made_again() -> Result<()> {
-    let (place, operator) = operated().await?;
-    place.forming_cluster(json!({})).await?;
-    let template = place.api::<StatefulSet>().get("prod-s0").await?.spec.unwrap().template;
-    let wanted = template.metadata.unwrap().annotations.unwrap()["kvfleet.dev/spec-hash"].clone();
+async fn outdated_pods_that_were_never_ready_are_recreated() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    env.create_forming_cluster(json!({})).await?;
+    let template = env.api::<StatefulSet>().get("prod-s0").await?.spec.unwrap().template;
+    let current_hash = template.metadata.unwrap().annotations.unwrap()["kvfleet.dev/spec-hash"].clone();
     let unschedulable =
         json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no node fits" }] });
     // It was ready for some minutes and holds what others count on.
-    let once = json!({ "startTime": "2026-01-01T00:00:00Z", "phase": "Running", "conditions": [
+    let once_ready = json!({ "startTime": "2026-01-01T00:00:00Z", "phase": "Running", "conditions": [
         { "type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:09:00Z" }] });
-    place.create_pod("prod-s0-0", "earlier", once).await?;
-    place.create_pod("prod-s0-1", &wanted, unschedulable.clone()).await?;
-    place.create_pod("prod-s0-2", "earlier", unschedulable).await?;
-    place.until("prod-s0-2", "deleted", |pod: Option<&Pod>| pod.is_none()).await?;
+    env.create_pod("prod-s0-0", "earlier", once_ready).await?;
+    env.create_pod("prod-s0-1", &current_hash, unschedulable.clone()).await?;
+    env.create_pod("prod-s0-2", "earlier", unschedulable).await?;
+    env.wait_for("prod-s0-2", "deleted", |pod: Option<&Pod>| pod.is_none()).await?;
     // The cause of the one that is left is said.
-    let words = ["prod-s0-1: it cannot be scheduled: Unschedulable: no node fits"];
-    place.until_cluster(ConditionType::DEGRADED, "PodBlocked", &words).await?;
+    let fragments = ["prod-s0-1: it cannot be scheduled: Unschedulable: no node fits"];
+    env.wait_for_cluster(ConditionType::DEGRADED, "PodBlocked", &fragments).await?;
     for name in ["prod-s0-0", "prod-s0-1"] {
-        ensure!(place.api::<Pod>().get(name).await?.metadata.deletion_timestamp.is_none(), "{name}");
+        ensure!(env.api::<Pod>().get(name).await?.metadata.deletion_timestamp.is_none(), "{name}");
     }
     operator.stop().await
 }
 
 /// C4
 #[tokio::test]
-async fn why_a_pod_is_not_made_is_said_in_the_words_of_its_controller() -> Result<()> {
-    let (place, operator) = operated().await?;
-    place.forming_cluster(json!({})).await?;
-    let set = place.api::<StatefulSet>().get("prod-s0").await?;
+async fn pod_creation_failure_is_copied_from_statefulset_event() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    env.create_forming_cluster(json!({})).await?;
+    let set = env.api::<StatefulSet>().get("prod-s0").await?;
     let note = "create Pod prod-s0-0 in StatefulSet prod-s0 failed error: pods \"prod-s0-0\" is forbidden: failed quota: q: must specify limits.cpu";
     let now = k8s_openapi::jiff::Timestamp::now().to_string();
     let event = json!({
         "metadata": { "name": "prod-s0.1" }, "type": "Warning", "reason": "FailedCreate", "message": note, "lastTimestamp": now,
-        "involvedObject": { "apiVersion": "apps/v1", "kind": "StatefulSet", "namespace": place.namespace, "name": "prod-s0", "uid": set.uid() },
+        "involvedObject": { "apiVersion": "apps/v1", "kind": "StatefulSet", "namespace": env.namespace, "name": "prod-s0", "uid": set.uid() },
     });
-    place.create::<Event>(event).await?;
-    let begun = std::time::Instant::now();
-    let words = ["prod-s0-0, prod-s0-1, prod-s0-2: create Pod prod-s0-0"];
-    place.until_cluster(ConditionType::DEGRADED, "PodBlocked", &words).await?;
-    time_limit::check("PodBlocked in status", begun.elapsed(), Duration::from_secs(10));
+    env.create::<Event>(event).await?;
+    let start = std::time::Instant::now();
+    let fragments = ["prod-s0-0, prod-s0-1, prod-s0-2: create Pod prod-s0-0"];
+    env.wait_for_cluster(ConditionType::DEGRADED, "PodBlocked", &fragments).await?;
+    time_limit::check("PodBlocked in status", start.elapsed(), Duration::from_secs(10));
     operator.stop().await
 }
 
 /// A13
 #[tokio::test]
-async fn a_pause_changes_nothing_but_certificates_and_says_what_waits() -> Result<()> {
-    let (place, operator) = operated().await?;
-    place.forming_cluster(json!({})).await?;
-    place.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
+async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<()> {
+    let (env, operator) = start_env().await?;
+    env.create_forming_cluster(json!({})).await?;
+    env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
     let has_finalizer = |tenant: Option<&Tenant>| {
         tenant.is_some_and(|tenant| tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA))
     };
-    place.until("acme", "with its finalizer", has_finalizer).await?;
+    env.wait_for("acme", "with its finalizer", has_finalizer).await?;
     // As if its members ran: only then is there data to be destroyed.
     let formed = json!({ "shards": [{ "index": 0, "formation": "Formed" }] });
-    place.edit_status::<KvCluster>("prod", formed).await?;
+    env.edit_status::<KvCluster>("prod", formed).await?;
 
     let change =
         json!({ "spec": { "maintenance": { "paused": true }, "replicas": 5, "service": { "annotations": { "example.org/x": "y" } } } });
-    place.edit::<KvCluster>("prod", change).await?;
-    let words = ["StatefulSet prod-s0, Service prod"];
-    let told = place.until_cluster(ConditionType::PROGRESSING, "Paused", &words).await?;
-    ensure!(condition(&told, ConditionType::READY).0 == "False");
+    env.edit::<KvCluster>("prod", change).await?;
+    let fragments = ["StatefulSet prod-s0, Service prod"];
+    let cluster = env.wait_for_cluster(ConditionType::PROGRESSING, "Paused", &fragments).await?;
+    ensure!(condition(&cluster, ConditionType::READY).0 == "False");
     let paused = ["maintenance.paused"];
-    place.until_tenant(ConditionType::ACCEPTED, "ClusterPaused", &paused).await?;
+    env.wait_for_tenant(ConditionType::ACCEPTED, "ClusterPaused", &paused).await?;
 
-    let spoilt = json!({ "stringData": { "tls.key": "x" } });
-    place.edit::<Secret>("prod-operator-tls", spoilt).await?;
-    let mended = |secret: Option<&Secret>| secret.and_then(|secret| text(secret, "tls.key")).is_some_and(|key| key != "x");
-    place.until("prod-operator-tls", "renewed", mended).await?;
-    ensure!(place.api::<StatefulSet>().get("prod-s0").await?.spec.unwrap().replicas == Some(3));
+    let corruption = json!({ "stringData": { "tls.key": "x" } });
+    env.edit::<Secret>("prod-operator-tls", corruption).await?;
+    let is_renewed = |secret: Option<&Secret>| secret.and_then(|secret| text(secret, "tls.key")).is_some_and(|key| key != "x");
+    env.wait_for("prod-operator-tls", "renewed", is_renewed).await?;
+    ensure!(env.api::<StatefulSet>().get("prod-s0").await?.spec.unwrap().replicas == Some(3));
 
-    place.delete::<Tenant>("acme").await?;
-    place.until_tenant(ConditionType::READY, "Deleting", &paused).await?;
-    let live = place.api::<Tenant>().get_opt("acme").await?;
+    env.delete::<Tenant>("acme").await?;
+    env.wait_for_tenant(ConditionType::READY, "Deleting", &paused).await?;
+    let live = env.api::<Tenant>().get_opt("acme").await?;
     ensure!(has_finalizer(live.as_ref()), "its data is not destroyed");
 
     let change = json!({ "spec": { "maintenance": { "paused": false } } });
-    place.edit::<KvCluster>("prod", change).await?;
-    let grown = |set: Option<&StatefulSet>| set.and_then(|set| set.spec.as_ref()?.replicas) == Some(5);
-    place.until("prod-s0", "at five", grown).await?;
+    env.edit::<KvCluster>("prod", change).await?;
+    let is_scaled = |set: Option<&StatefulSet>| set.and_then(|set| set.spec.as_ref()?.replicas) == Some(5);
+    env.wait_for("prod-s0", "at five", is_scaled).await?;
     operator.stop().await
 }

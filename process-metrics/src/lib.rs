@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scrape_has_all_standard_metrics_in_their_units() {
+    fn scrape_has_all_standard_metrics_in_base_units() {
         let mut registry = Registry::default();
         registry.register_collector(Box::new(ProcessMetrics));
         let mut text = String::new();

@@ -2,4 +2,4 @@ proves: a compressed body costs no more memory than the limit of what it stands 
 file: node/src/http/request/body.rs
 find: if length > limit {
 replace: if length == u64::MAX {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::request::body::tests::a_bomb"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::request::body::tests::decompression_bomb_is_bounded_by_the_limit"]

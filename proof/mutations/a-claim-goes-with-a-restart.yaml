@@ -4,4 +4,4 @@ find: |2-
   && volume.in_use &&
 replace: |2-
   && !volume.in_use &&
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, the_only_copy_is_not_restarted]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_copy_is_not_restarted_but_can_scale_out]

@@ -4,4 +4,4 @@ find: |2-
   pod) * 2 >
 replace: |2-
   pod) * 3 >
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_lost_claim_goes_only]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, lost_claim_is_deleted_only_if_a_majority_has_the_data]

@@ -4,4 +4,4 @@ find: |2-
   "In" && names_a_node
 replace: |2-
   "In" || names_a_node
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_volume_that_can_follow]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_single_node_affinity_makes_volume_local]

@@ -1,7 +1,5 @@
 proves: a claim that was scaled away stays while a voter is missing
 file: operator/src/cluster/plan/volumes/loss.rs
-find: |2-
-  is_whole.then(
-replace: |2-
-  (is_whole || true).then(
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_claim_is_retired_after]
+find: "is_healthy.then("
+replace: "(is_healthy || true).then("
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, surplus_claim_is_deleted_last_and_only_in_a_healthy_group]

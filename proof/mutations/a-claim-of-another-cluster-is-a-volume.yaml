@@ -4,4 +4,4 @@ find: |2-
   id.is_some() && claims
 replace: |2-
   id.is_some() || claims
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_claims_of_our_names]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_claims_with_matching_name_and_id_count]

@@ -1,5 +1,5 @@
 proves: a member that is back does not wait for a lookup from when it had no DNS record
 file: node/src/peer/tls_dialer.rs
-find: '.take(MOST_EXTRA_LOOKUPS)'
+find: ".take(MAX_EXTRA_LOOKUPS)"
 replace: '.take(0)'
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, a_hello_gets_a_dial]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, hello_unblocks_a_dial_whose_lookups_hang]

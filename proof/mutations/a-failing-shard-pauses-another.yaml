@@ -1,7 +1,5 @@
 proves: a failure counts for the shard that failed
-file: operator/src/runtime/turns.rs
-find: |2-
-  .or_default().queues.entry(asked)
-replace: |2-
-  .or_default().queues.entry(if why.is_empty() { asked } else { Asked::Shard(0) })
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::turns::tests::a_shard"]
+file: operator/src/runtime/call_limiter.rs
+find: ".or_default().queues.entry(target)"
+replace: ".or_default().queues.entry(if reason.is_empty() { target } else { CallTarget::Shard(0) })"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::call_limiter::tests::a_shard_that_hangs_or_fails_delays_no_other"]

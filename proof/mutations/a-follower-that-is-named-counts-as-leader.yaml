@@ -4,4 +4,4 @@ find: |2-
               .find(|member| member.pod == leader.name && member.report.is_none())?;
 replace: |2-
               .find(|member| member.pod == leader.name)?;
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::observe::set::tests::pods_come_at_once"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::observe::sizing::tests::scales_up_immediately_and_down_after_members_leave"]

@@ -4,7 +4,7 @@ find: |2-
       match core.raft.get_read_log_id(option).await {
 replace: |2-
       if let Some(applied) = core.views.latest().applied() {
-          return ReadAnswer::At { index: applied.index, stamp_ms };
+          return ReadIndex::At { index: applied.index, stamp_ms };
       }
       match core.raft.get_read_log_id(option).await {
 prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]

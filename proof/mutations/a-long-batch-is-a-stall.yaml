@@ -1,12 +1,12 @@
 proves: a member that is busy with a batch of many calls does not pass for one whose disk hangs
 file: node/src/raft/engine/state_machine/progress.rs
 find: |2-
-              *seen = None;
+              *observed = None;
               return None;
           };
-          let known = seen.filter(|(number, _)| *number == call.number);
+          let same_call = observed.filter(|(number, _)| *number == call.id);
 replace: |2-
               return None;
           };
-          let known = *seen;
+          let same_call = *observed;
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests"]

@@ -2,4 +2,4 @@ proves: Ready names a lost quorum, and it stalls
 file: operator/src/cluster/status/conditions.rs
 find: "&& is_about_members {"
 replace: "&& !is_about_members {"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_quorum_that_stays_lost]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, lasting_quorum_loss_sets_stalled]

@@ -1,5 +1,5 @@
 proves: the leader counts what other members bring, so a tenant has its rate once
-file: node/src/raft/core/charge.rs
-find: "core.rates.take_some(tenant, limit, Way::Leader, requests)"
-replace: "core.rates.take_some(tenant, limit, Way::Leader, requests * 0)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::rating"]
+file: node/src/raft/core/rate_limit.rs
+find: "core.rates.try_acquire_many(tenant, limit, RateScope::Leader, requests)"
+replace: "core.rates.try_acquire_many(tenant, limit, RateScope::Leader, requests * 0)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::rate_limits"]

@@ -1,7 +1,7 @@
 proves: a default that a newer operator adds changes no spec hash
-file: operator/src/cluster/shape.rs
+file: operator/src/cluster/spec_hash.rs
 find: |2-
   json!({"storage": {"size": "1Gi"}})
 replace: |2-
   json!({"storage": {"size": "1Gi"}, "spread": "Required"})
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::fit_tests::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::platform_tests::"]

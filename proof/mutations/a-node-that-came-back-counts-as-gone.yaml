@@ -1,5 +1,5 @@
 proves: a node that was found again has its whole time again
 file: operator/src/cluster/observe/missing_nodes.rs
-find: "is_missing.then(|| before.unwrap_or(at))"
-replace: "before.or(is_missing.then_some(at))"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, a_node_is_gone_after]
+find: "is_missing.then(|| previous.unwrap_or(at))"
+replace: "previous.or(is_missing.then_some(at))"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, node_is_deleted_after_ten_seconds_of_continuous_absence]

@@ -1,5 +1,5 @@
 proves: leadership is handed over before a restart
 file: operator/src/cluster/plan/restart.rs
-find: "true => Act::HandOver(pod)"
-replace: "true => Act::Evict(pod)"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::played::model::the_budget_holds"]
+find: "true => Action::TransferLeadership(pod)"
+replace: "true => Action::Evict(pod)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::plan_is_safe_and_converges_under_random_faults"]

@@ -1,7 +1,6 @@
 proves: a quota or an admission policy is not taken for a lost RoleBinding
 file: operator/src/error.rs
-find: |2-
-              && !admission.iter().any(|words| status.message.contains(words))
+find: "            && !admission.iter().any(|fragment| status.message.contains(fragment))"
 replace: |2-
               && admission.len() == 4
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "error::tests::a_quota"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "error::tests::quota_and_admission_errors_are_not_rbac_denials"]

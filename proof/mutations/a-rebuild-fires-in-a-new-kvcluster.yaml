@@ -2,4 +2,4 @@ proves: a request left in a manifest is ignored when the KvCluster is made again
 file: operator/src/cluster/status/rebuild.rs
 find: "available.is_empty() ||"
 replace: "available.is_empty() &&"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "a_request_in_a_new_kvcluster"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, request_in_a_new_kvcluster_is_ignored]

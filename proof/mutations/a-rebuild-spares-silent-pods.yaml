@@ -2,4 +2,4 @@ proves: pods that do not answer are fenced too
 file: operator/src/cluster/plan/rebuild.rs
 find: ".is_none_or("
 replace: ".is_some_and("
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "all_others_are_fenced"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, other_members_are_fenced_before_the_rebuild_starts]

@@ -1,5 +1,5 @@
 proves: an eviction that no cache shows yet uses up the budget
 file: operator/src/cluster/plan/budget.rs
-find: "if restarts || "
-replace: "if restarts && "
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::played::model::rollouts::an_eviction_that"]
+find: "if is_restarting || "
+replace: "if is_restarting && "
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::rollouts::eviction_counts_before_it_is_observed"]

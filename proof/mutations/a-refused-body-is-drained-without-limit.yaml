@@ -1,7 +1,5 @@
 proves: a member discards a bounded number of bytes of a refused body
 file: node/src/http/server/socket.rs
-find: |2-
-  self.discarded >= DRAIN_BYTES
-replace: |2-
-  self.discarded >= 2 * DRAIN_BYTES
+find: "self.discarded >= MAX_DRAIN_BYTES"
+replace: "self.discarded >= 2 * MAX_DRAIN_BYTES"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::server::socket"]

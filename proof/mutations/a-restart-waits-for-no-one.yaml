@@ -1,5 +1,5 @@
 proves: no member is restarted while another is not ready
 file: operator/src/cluster/plan/budget.rs
-find: "place.is(|run| run.ready)"
-replace: "place.is(|run| run.running)"
+find: "slot.pod_is(|flags| flags.ready)"
+replace: "slot.pod_is(|flags| flags.active_change)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::restart"]

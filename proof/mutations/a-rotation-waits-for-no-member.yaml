@@ -1,5 +1,5 @@
 proves: each step of a rotation waits until every member has loaded the one before
 file: operator/src/cluster/plan/trust.rs
-find: "evidence.behind().next().is_none()"
+find: "input.lagging().next().is_none()"
 replace: "true"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "every_party_accepts_every_other"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, all_parties_trust_each_other_throughout_a_rotation]

@@ -4,4 +4,4 @@ find: |2-
   matches!(state, State::Starting)
 replace: |2-
   false
-check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "ending::a_start_that_hangs"]
+check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "shutdown::sigterm_stops_startup_blocked_on_a_file"]

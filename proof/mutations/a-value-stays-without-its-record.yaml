@@ -1,5 +1,5 @@
 proves: a large value goes with its record, whatever takes the record away or replaces it
-file: node/src/state/draft/records.rs
-find: if old.is_some_and(|old| old.is_apart()) {
-replace: if old.is_some_and(|old| old.is_apart() && old.revision == 0) {
+file: node/src/state/batch/records.rs
+find: "if old.is_some_and(|old| old.is_separate()) {"
+replace: "if old.is_some_and(|old| old.is_separate() && old.revision == 0) {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::values"]

@@ -1,7 +1,5 @@
 proves: a learner that lacks few entries of many bytes gets no vote
 file: node/src/raft/membership/check.rs
-find: |2-
-      if behind.snapshot || behind.entries > CAUGHT_UP || behind.bytes > CAUGHT_UP_BYTES {
-replace: |2-
-      if behind.snapshot || behind.entries > CAUGHT_UP {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::retaining"]
+find: "    if backlog.snapshot || backlog.entries > MAX_LAG_ENTRIES || backlog.bytes > MAX_LAG_BYTES {"
+replace: "    if backlog.snapshot || backlog.entries > MAX_LAG_ENTRIES {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::log_retention"]

@@ -1,7 +1,5 @@
 proves: a Tenant that is made again takes its data up, whoever else waits for its name
 file: operator/src/tenant/observe/fetch.rs
-find: |2-
-          Some(stored) if stored.config.owner == owner => Recorded::Own,
-replace: |2-
-          Some(stored) if stored.config.owner == owner => Recorded::Free,
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::fetch::tests::what_the_log_holds_is_recorded"]
+find: "        Some(stored) if stored.config.owner == owner => NameOwner::Own,"
+replace: "        Some(stored) if stored.config.owner == owner => NameOwner::Free,"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::fetch::tests::name_owner_follows_the_stored_tenant"]

@@ -2,4 +2,4 @@ proves: a pod of a template that was edited by hand is outdated
 file: operator/src/cluster/observe/pods.rs
 find: "contains_key(ANNOTATION_EDITED)"
 replace: "is_empty()"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_pods_of_an_edited_template]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_pods_of_edited_template_are_outdated]

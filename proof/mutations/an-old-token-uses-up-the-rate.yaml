@@ -1,11 +1,11 @@
 proves: a token that is no longer accepted does not use up what its tenant may send
 file: node/src/app/admission.rs
 find: |2-
-          let admission = self.let_in(principal, action, deadline).await?;
-          self.count(&admission, Way::Leader)?;
+          let admission = self.admit_uncounted(principal, action, deadline).await?;
+          self.count_request(&admission, RateScope::Leader)?;
 replace: |2-
           let limit = kvfleet_api::tenant::RateLimit::DEFAULT_0_2;
-          let _ = self.group.rates().take(principal.claimed(), &limit, Way::Leader);
-          let admission = self.let_in(principal, action, deadline).await?;
-          self.count(&admission, Way::Leader)?;
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::rates::an_old_token"]
+          let _ = self.group.rates().try_acquire(principal.claimed_id(), &limit, RateScope::Leader);
+          let admission = self.admit_uncounted(principal, action, deadline).await?;
+          self.count_request(&admission, RateScope::Leader)?;
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::rates::invalid_token_does_not_consume_the_rate"]

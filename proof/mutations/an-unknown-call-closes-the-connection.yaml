@@ -1,5 +1,5 @@
 proves: a call that a member's program does not know costs that call alone, never the connection
 file: node/src/peer/session.rs
-find: "(Method::Unknown(_), _) => reply.refuse(Refusal::Unknown),"
-replace: "(Method::Unknown(_), _) => return Err(\"a call that is not known\".to_owned()),"
+find: "(RpcMethod::Unknown(_), _) => reply.refuse(PeerRefusal::Unknown),"
+replace: "(RpcMethod::Unknown(_), _) => return Err(\"a call that is not known\".to_owned()),"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::tests::frames"]

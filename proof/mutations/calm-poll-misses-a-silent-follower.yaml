@@ -1,7 +1,5 @@
 proves: a follower that the primary no longer hears ends the calm
-file: operator/src/cluster/calm.rs
-find: |2-
-  heard < SILENT_MS
-replace: |2-
-  heard < SILENT_MS * 1_000
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::calm::tests::"]
+file: operator/src/cluster/steady_state.rs
+find: "age < MAX_SILENCE_MS"
+replace: "age < MAX_SILENCE_MS * 1_000"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::steady_state::tests::"]

@@ -4,4 +4,4 @@ find: |2-
   before.max(Some(cause))
 replace: |2-
   before
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::controller::queue::tests::a_change"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::controller::queue::tests::changes_during_a_reconcile_requeue_once"]

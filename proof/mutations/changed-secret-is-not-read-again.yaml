@@ -1,7 +1,5 @@
 proves: a Secret that has changed is read again
 file: operator/src/runtime/secret_changes.rs
-find: |2-
-  *changed >= read) => false
-replace: |2-
-  *changed >= read) => true
+find: "*changed >= read_at) => false"
+replace: "*changed >= read_at) => true"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::secret_changes::tests::"]

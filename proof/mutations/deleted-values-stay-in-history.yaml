@@ -1,5 +1,5 @@
 proves: the changes of a deleted tenant leave the files
-file: node/src/changefeed/tidy.rs
-find: "!has_gone && !self.deleted.contains(&head.tenant)"
-replace: "!has_gone"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::a_deleted_tenant"]
+file: node/src/changefeed/compactor.rs
+find: "!is_dropped && !self.deleted.contains(&header.tenant)"
+replace: "!is_dropped"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::deleted_tenant_is_erased_from_disk"]

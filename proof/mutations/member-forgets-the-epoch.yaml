@@ -1,7 +1,6 @@
 proves: a member knows the epoch after a restart
 file: node/src/admin/epoch.rs
-find: |2-
-  highest: AtomicU64::new(known),
+find: "highest: AtomicU64::new(epoch),"
 replace: |2-
   highest: AtomicU64::new(0),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::epoch::tests::the_epoch_outlives"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::epoch::tests::epoch_survives_restart"]

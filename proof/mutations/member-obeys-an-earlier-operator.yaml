@@ -4,4 +4,4 @@ find: |2-
   if epoch >= highest {
 replace: |2-
   if epoch + 1 >= highest {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::epoch::tests::an_earlier"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::epoch::tests::stale_epoch_is_rejected_even_if_persisting_fails"]

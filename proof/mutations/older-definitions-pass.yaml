@@ -1,7 +1,5 @@
 proves: an operator does not start on definitions that would drop what it records of a shard
 file: operator/src/check.rs
-find: |2-
-  own.get("items")
-replace: |2-
-  own.get("item")
+find: "expected.get(\"items\")"
+replace: "expected.get(\"item\")"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "check::"]

@@ -1,7 +1,5 @@
 proves: the Tenants of a cluster that is slow to answer leave places to those of the others
-file: operator/src/runtime/turns.rs
-find: |2-
-  held + AT_A_TIME.saturating_sub(asking.len())
-replace: |2-
-  AT_A_TIME
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::turns::tests::all_shards"]
+file: operator/src/runtime/call_limiter.rs
+find: "held + MAX_IN_FLIGHT.saturating_sub(in_flight.len())"
+replace: "MAX_IN_FLIGHT"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::call_limiter::tests::shards_share_the_cluster_limit"]

@@ -1,7 +1,5 @@
 proves: a shard that hangs leaves turns to the others
-file: operator/src/runtime/turns.rs
-find: |2-
-  { share(left) }
-replace: |2-
-  { left }
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::turns::tests::a_shard"]
+file: operator/src/runtime/call_limiter.rs
+find: "{ max_share(available) }"
+replace: "{ available }"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::call_limiter::tests::a_shard_that_hangs_or_fails_delays_no_other"]

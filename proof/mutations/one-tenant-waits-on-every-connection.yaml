@@ -1,8 +1,7 @@
 proves: one tenant's requests that wait leave connections for the others
 file: node/src/app/memory.rs
-find: |2-
-      waiting.try_take(tenant, 1).ok_or_else(|| {
+find: "    waiting.try_acquire(tenant, 1).ok_or_else(|| {"
 replace: |2-
       let _ = waiting;
-      Shares::new(1).try_take(tenant, 1).ok_or_else(|| {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::neighbours::requests_that_wait"]
+      Shares::new(1).try_acquire(tenant, 1).ok_or_else(|| {
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::isolation::waiting_requests_leave_connections_for_others"]

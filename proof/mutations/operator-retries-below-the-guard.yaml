@@ -4,4 +4,4 @@ find: |2-
   config.default_retry = false;
 replace: |2-
   config.default_retry = true;
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::api_client::tests::a_write_is_sent_once"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::api_client::tests::write_is_sent_once_with_a_timeout"]

@@ -1,7 +1,6 @@
 proves: without fdatasync a power cut of real file systems loses acknowledged writes
 file: node/src/log/writer.rs
-find: |2-
-          self.active.file.flush().map_err(Stop::Fatal)?;
+find: "        self.active.file.flush().map_err(StopReason::Fatal)?;"
 replace: ""
 prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "power::a_power_cut_loses_no_acknowledged_write"]

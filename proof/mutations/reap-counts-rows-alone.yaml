@@ -1,5 +1,5 @@
 proves: deleting a tenant reads so many bytes per step, however large its values are
-file: node/src/state/draft/records.rs
-find: if gone.len() >= limit.rows as usize || bytes >= limit.bytes {
-replace: if gone.len() >= limit.rows as usize {
+file: node/src/state/batch/records.rs
+find: "if removed.len() >= limit.rows as usize || bytes >= limit.bytes {"
+replace: "if removed.len() >= limit.rows as usize {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::bounds"]

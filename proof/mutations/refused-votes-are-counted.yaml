@@ -1,10 +1,9 @@
 proves: a candidate that too few members vote for does not lead (a quorum that is one off)
 file: node/src/raft/network.rs
-find: |2-
-          self.call(Method::Vote, request.encode(), &option, RPCTypes::Vote).await
+find: "        self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await"
 replace: |2-
-          let answer = self.call(Method::Vote, request.encode(), &option, RPCTypes::Vote).await;
-          // openraft counts an answer that repeats its own vote.
+          let answer = self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await;
+          
           answer.map(|_: VoteResponse<Types>| VoteResponse::new(request.vote, None, true))
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --target-dir, ../simulation, --, --nocapture, "raft::tests::simulation::no_seed_breaks_an_invariant"]
 environment: {RUSTFLAGS: --cfg tokio_unstable, CARGO_PROFILE_DEV_OPT_LEVEL: "1", SEEDS: "300"}

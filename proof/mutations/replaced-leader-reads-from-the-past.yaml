@@ -4,4 +4,4 @@ find: |2-
           Barrier::Quorum => Duration::ZERO,
 replace: |2-
           Barrier::Quorum => Duration::from_secs(60),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::consistency::a_leader_that_was_replaced_serves_no_fresh_reads"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::consistency::deposed_leader_serves_no_fresh_reads"]

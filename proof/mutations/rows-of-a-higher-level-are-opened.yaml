@@ -1,5 +1,5 @@
 proves: a program opens no rows of a level that it does not know
 file: node/src/state/meta.rs
-find: known.admits(Level(level))
-replace: Ok(known.admits(Level(level)).unwrap_or(Level(level)))
+find: "max_level.ensure_supports(Level(level))"
+replace: "Ok(max_level.ensure_supports(Level(level)).unwrap_or(Level(level)))"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::rows"]

@@ -1,11 +1,11 @@
 proves: a formation is not given up while members that may hold data are not heard
 file: operator/src/cluster/plan.rs
 find: |2-
-      let silent = evidence.silent();
-      if !silent.is_empty() {
-          return Step::Wait(format!("{what}
+      let undetermined = input.undetermined();
+      if !undetermined.is_empty() {
+          return Step::Wait(format!("{problem}: waiting to hear from {}"
 replace: |2-
-      let silent = evidence.silent();
-      if silent.len() > evidence.places.len() {
-          return Step::Wait(format!("{what}
+      let undetermined = input.undetermined();
+      if undetermined.len() > input.slots.len() {
+          return Step::Wait(format!("{problem}: waiting to hear from {}"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::tests::"]

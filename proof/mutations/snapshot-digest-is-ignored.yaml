@@ -1,5 +1,5 @@
 proves: a snapshot that came differently than it was sent is refused
-file: node/src/state/snapshot/intake.rs
+file: node/src/state/snapshot/receiver.rs
 find: |2-
           if found != digest {
 replace: |2-

@@ -1,5 +1,5 @@
 proves: the rows of deleted tenants go while records expire without end
-file: node/src/raft/upkeep/sweep.rs
+file: node/src/raft/maintenance/sweep.rs
 find: if sweep && !(self.swept_last && reap.is_some()) {
 replace: if sweep && !(self.swept_last && reap.is_some() && !sweep_due) {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::upkeep::sweep"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::maintenance::sweep"]

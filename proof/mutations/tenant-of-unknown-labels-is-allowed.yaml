@@ -4,4 +4,4 @@ find: |2-
   zip(labels).is_some_and(
 replace: |2-
   zip(labels).is_none_or(
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::consent::tests::what_is_not_known_gives_no_consent"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::consent::tests::unknown_labels_and_invalid_selectors_deny"]

@@ -4,4 +4,4 @@ find: |2-
   new.usage != old.usage && new.quota == old.quota
 replace: |2-
   new.usage != old.usage && new.quota != old.quota
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::status::tests::usage_that_moves_every_second"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::status::tests::usage_is_written_at_most_every_thirty_seconds"]

@@ -4,4 +4,4 @@ find: |2-
   type_ != ServiceType::ClusterIP
 replace: |2-
   type_ != ServiceType::LoadBalancer
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::fit_tests::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::objects::platform_tests::"]

@@ -1,5 +1,5 @@
 proves: a snapshot of a level that the program does not know is refused by its heading
-file: node/src/state/snapshot/intake.rs
-find: known.admits(heading.level)?;
-replace: let _ = known.admits(heading.level);
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::a_snapshot"]
+file: node/src/state/snapshot/receiver.rs
+find: "max_level.ensure_supports(header.level)?;"
+replace: "let _ = max_level.ensure_supports(header.level);"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::snapshot_of_a_higher_level_is_refused_at_its_header"]

@@ -1,7 +1,6 @@
 proves: the level rises only when every member, asked right before, knows the next one
-file: node/src/raft/upkeep/raise_level.rs
+file: node/src/raft/maintenance/raise_level.rs
 find: |2-
           if !held.is_empty() {
-replace: |2-
-          if held.len() > asked.len() {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::raising::the_level_rises", "raft::tests::raising::a_member_that_was_rolled_back"]
+replace: "        if held.len() > reports.len() {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::feature_levels::level_rises_when_all_members_support_it", "raft::tests::feature_levels::rolled_back_member_is_queried_again"]

@@ -1,7 +1,5 @@
 proves: no log entry is dropped before the state machine has made it durable
-file: node/src/raft/upkeep/cut_log/plan.rs
-find: |2-
-          cut_to: wanted.min(seen.durable).min(seen.least_from),
-replace: |2-
-          cut_to: wanted.min(seen.least_from),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::upkeep::cut_log"]
+file: node/src/raft/maintenance/purge_log/plan.rs
+find: "        purge_to: desired.min(input.durable).min(input.min_kept_from),"
+replace: "        purge_to: desired.min(input.min_kept_from),"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::maintenance::purge_log"]

@@ -1,5 +1,5 @@
 proves: an orphan is adopted only with this cluster's labels
 file: operator/src/runtime/adoption.rs
-find: '.all(has)'
-replace: '.any(has)'
+find: ".all(label_matches)"
+replace: ".any(label_matches)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::adoption::"]

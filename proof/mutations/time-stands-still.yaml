@@ -1,7 +1,5 @@
 proves: time that is ahead of the clocks goes on, slower, and does not wait for them
 file: node/src/peer/clock.rs
-find: |2-
-              Some((_, bound)) if bound < free => bound.max(free - passed / SLOWER),
-replace: |2-
-              Some((_, bound)) if bound < free => bound.max(self.time),
+find: "            Some((_, upper)) if upper < expected => upper.max(expected - elapsed / SLOWDOWN_DIVISOR),"
+replace: "            Some((_, upper)) if upper < expected => upper.max(self.time),"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::clock"]

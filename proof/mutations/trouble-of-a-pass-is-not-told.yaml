@@ -1,7 +1,7 @@
 proves: what is not applied is never called Ready, whatever stopped it
 file: operator/src/cluster/status/conditions.rs
 find: |2-
-              Some(trouble) if !self.is_passing(trouble) => return yes(Reason::APPLYING, not_applied(trouble)),
+              Some(failure) if !self.is_transient(failure) => return yes(Reason::APPLYING, not_applied(failure)),
               _ => {}
           }
           if forming {
@@ -9,4 +9,4 @@ replace: |2-
               _ => {}
           }
           if forming {
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::status::tests::what_is_not_applied_is_told"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::status::tests::any_error_clears_ready_and_permanent_errors_degrade_immediately"]

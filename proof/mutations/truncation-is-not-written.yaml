@@ -4,4 +4,4 @@ find: |2-
                       self.buffer.push(number, record);
 replace: |2-
                       if !matches!(record, Record::Truncate(_)) { self.buffer.push(number, record); }
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "log::tests::crash::no_power_cut_loses_what_was_answered"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "log::tests::crash::power_loss_never_loses_acknowledged_writes"]

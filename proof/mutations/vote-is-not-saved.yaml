@@ -1,7 +1,6 @@
 proves: openraft's suite sees a vote that was acknowledged and cannot be read back
 file: node/src/raft/engine/log_store.rs
-find: |2-
-          self.written(|wal, done| wal.save_vote(vote, done)).await
+find: "        self.write_durably(|wal, done| wal.save_vote(vote, done)).await"
 replace: |2-
           let _ = vote;
           Ok(())

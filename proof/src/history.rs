@@ -7,18 +7,18 @@ mod load;
 mod record;
 mod revisions;
 
-pub use load::{Keys, Load, Mix, Plan, found, read_all};
-pub use record::{Record, Recorder, Seen};
+pub use load::{KeyMode, Load, OpMix, Workload, parse_read, read_all};
+pub use record::{OpRecord, OpResult, Recorder};
 
 use std::collections::HashMap;
 
-use crate::linearizability::{self, Call, Verdict};
+use crate::linearizability::{self, Request, Verdict};
 
 /// A run's records.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// By client, each client's in its order.
-    pub records: Vec<Record>,
+    pub records: Vec<OpRecord>,
 }
 
 impl History {
@@ -26,10 +26,10 @@ impl History {
     ///
     /// # Errors
     /// Which answers cannot be explained.
-    pub fn judge(&self) -> Result<(), String> {
-        let by_revision = revisions::values(&self.records)?;
-        revisions::in_order(&self.records)?;
-        let operations: Vec<_> = self.records.iter().map(|record| record.operation(&by_revision)).collect();
+    pub fn verify(&self) -> Result<(), String> {
+        let by_revision = revisions::values_by_revision(&self.records)?;
+        revisions::check_order(&self.records)?;
+        let operations: Vec<_> = self.records.iter().map(|record| record.to_operation(&by_revision)).collect();
         match linearizability::check(&operations) {
             Verdict::Linearizable => Ok(()),
             Verdict::Illegal(counterexample) => Err(counterexample.to_string()),
@@ -38,28 +38,28 @@ impl History {
     }
 
     /// Acknowledged writes to keys that no one wrote again, whose value the last read did not find.
-    pub fn lost(&self) -> Vec<&Record> {
+    pub fn lost_writes(&self) -> Vec<&OpRecord> {
         let mut last_read = HashMap::new();
-        let mut writes: HashMap<&String, Vec<&Record>> = HashMap::new();
+        let mut writes: HashMap<&String, Vec<&OpRecord>> = HashMap::new();
         for record in &self.records {
-            if matches!(record.seen, Seen::Found { .. } | Seen::Absent) {
+            if matches!(record.result, OpResult::Found { .. } | OpResult::Absent) {
                 let latest = last_read.entry(&record.key).or_insert(record);
-                if latest.called < record.called {
+                if latest.invoked < record.invoked {
                     *latest = record;
                 }
-            } else if record.call != Call::Get && record.seen != Seen::Nothing {
+            } else if record.request != Request::Get && record.result != OpResult::NotApplied {
                 writes.entry(&record.key).or_default().push(record);
             }
         }
-        let alone = writes.values().filter_map(|writes| match writes.as_slice() {
-            [write] if matches!(write.seen, Seen::Written { .. }) => Some(*write),
+        let single_writes = writes.values().filter_map(|writes| match writes.as_slice() {
+            [write] if matches!(write.result, OpResult::Written { .. }) => Some(*write),
             _ => None,
         });
-        alone
+        single_writes
             .filter(|write| {
-                let found = last_read.get(&write.key).filter(|read| read.called > write.answered);
-                found.is_some_and(|read| match (read.seen, write.call) {
-                    (Seen::Found { value, .. }, Call::Put(written, _)) => value != written,
+                let found = last_read.get(&write.key).filter(|read| read.invoked > write.completed);
+                found.is_some_and(|read| match (read.result, write.request) {
+                    (OpResult::Found { value, .. }, Request::Put(written, _)) => value != written,
                     _ => true,
                 })
             })
@@ -67,9 +67,9 @@ impl History {
     }
 
     /// Every write that was acknowledged.
-    pub fn acknowledged(&self) -> impl Iterator<Item = &Record> {
+    pub fn acknowledged(&self) -> impl Iterator<Item = &OpRecord> {
         self.records
             .iter()
-            .filter(|record| matches!(record.seen, Seen::Written { .. } | Seen::Deleted { .. }))
+            .filter(|record| matches!(record.result, OpResult::Written { .. } | OpResult::Deleted { .. }))
     }
 }

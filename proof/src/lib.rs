@@ -6,13 +6,13 @@
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod damage;
-pub mod dice;
 pub mod features;
+pub mod harness;
 pub mod history;
 pub mod linearizability;
 pub mod mutation;
 pub mod nemesis;
+pub mod rng;
 pub mod time_limit;
-pub mod verdict;
 
 pub use kvfleet_local_cluster::fleet;

@@ -17,9 +17,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use model::{Answer, Call, Condition, Operation, Value};
-use prepare::Unseen;
-use search::Outcome;
+pub use model::{Condition, Operation, Request, Response, Value};
+use prepare::UnobservedWrites;
+use search::SearchOutcome;
 
 /// What the checker says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,16 +61,16 @@ pub fn check(operations: &[Operation]) -> Verdict {
         keys.entry(&operation.key).or_default().push(operation.clone());
     }
     for (key, mut operations) in keys {
-        operations.sort_by_key(|operation| (operation.called, operation.answered));
+        operations.sort_by_key(|operation| (operation.invoked, operation.completed));
         match check_key(&operations) {
-            Outcome::Explained => {}
-            Outcome::Illegal => {
+            SearchOutcome::Linearizable => {}
+            SearchOutcome::Illegal => {
                 return Verdict::Illegal(Counterexample {
                     key: key.to_owned(),
                     operations: shrink::shrink(operations),
                 });
             }
-            Outcome::GivenUp => return Verdict::Undecided { key: key.to_owned() },
+            SearchOutcome::Undecided => return Verdict::Undecided { key: key.to_owned() },
         }
     }
     Verdict::Linearizable
@@ -78,9 +78,9 @@ pub fn check(operations: &[Operation]) -> Verdict {
 
 /// One key's operations, sorted by call. First as if writes without an answer whose value no one saw had never happened: that explains most
 /// histories, and keeps the search small. Only if it does not, they are tried.
-fn check_key(operations: &[Operation]) -> Outcome {
-    match search::search(&prepare::prepare(operations, Unseen::Dropped)) {
-        Outcome::Explained => Outcome::Explained,
-        Outcome::Illegal | Outcome::GivenUp => search::search(&prepare::prepare(operations, Unseen::Kept)),
+fn check_key(operations: &[Operation]) -> SearchOutcome {
+    match search::search(&prepare::prepare(operations, UnobservedWrites::Dropped)) {
+        SearchOutcome::Linearizable => SearchOutcome::Linearizable,
+        SearchOutcome::Illegal | SearchOutcome::Undecided => search::search(&prepare::prepare(operations, UnobservedWrites::Kept)),
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::{
-    dice::Dice,
     fleet::{Fleet, Network},
+    rng::SeededRng,
 };
 
 /// One kind of harm.
@@ -62,38 +62,38 @@ impl Fault {
     ];
 
     /// One of them.
-    pub fn draw(dice: &mut Dice) -> Fault {
-        Fault::ALL.get(dice.index(Fault::ALL.len())).copied().unwrap_or(Fault::KillLeader)
+    pub fn random(rng: &mut SeededRng) -> Fault {
+        Fault::ALL.get(rng.index(Fault::ALL.len())).copied().unwrap_or(Fault::KillLeader)
     }
 
     /// Does it to a fleet of three, waits, and undoes it. The members are running again afterwards, not necessarily ready.
     ///
     /// # Errors
     /// When no leader comes, or a member cannot be started.
-    pub async fn strike(self, fleet: &mut Fleet, dice: &mut Dice) -> Result<()> {
+    pub async fn inject(self, fleet: &mut Fleet, rng: &mut SeededRng) -> Result<()> {
         let leader = fleet.leader().await?;
-        let others: Vec<usize> = (0..fleet.size()).filter(|number| *number != leader).collect();
+        let others: Vec<usize> = (0..fleet.size()).filter(|index| *index != leader).collect();
         let follower = others
-            .get(dice.index(others.len()))
+            .get(rng.index(others.len()))
             .copied()
             .context("a fleet of one has no follower")?;
         // Short ones end before anybody notices, long ones after an election.
-        let span = dice.between(Duration::from_millis(50), Duration::from_millis(2_200));
-        let mute = |network: &Network| others.iter().try_for_each(|other| network.cut(leader, *other));
-        let deafen = |network: &Network| others.iter().try_for_each(|other| network.cut(*other, leader));
+        let duration = rng.between(Duration::from_millis(50), Duration::from_millis(2_200));
+        let mute = |network: &Network| others.iter().try_for_each(|other| network.block(leader, *other));
+        let deafen = |network: &Network| others.iter().try_for_each(|other| network.block(*other, leader));
         match self {
-            Fault::KillLeader => restart(fleet, &[leader], span).await?,
-            Fault::KillFollower => restart(fleet, &[follower], span).await?,
+            Fault::KillLeader => restart(fleet, &[leader], duration).await?,
+            Fault::KillFollower => restart(fleet, &[follower], duration).await?,
             Fault::KillAll => restart(fleet, &[0, 1, 2], Duration::ZERO).await?,
-            Fault::FreezeLeader => freeze(fleet, leader, span).await?,
-            Fault::FreezeFollower => freeze(fleet, follower, span).await?,
-            Fault::IsolateLeader => cut(fleet, span, |network| network.isolate(leader)).await?,
-            Fault::IsolateFollower => cut(fleet, span, |network| network.isolate(follower)).await?,
-            Fault::MuteLeader => cut(fleet, span, mute).await?,
-            Fault::DeafenLeader => cut(fleet, span, deafen).await?,
+            Fault::FreezeLeader => freeze(fleet, leader, duration).await?,
+            Fault::FreezeFollower => freeze(fleet, follower, duration).await?,
+            Fault::IsolateLeader => partition(fleet, duration, |network| network.isolate(leader)).await?,
+            Fault::IsolateFollower => partition(fleet, duration, |network| network.isolate(follower)).await?,
+            Fault::MuteLeader => partition(fleet, duration, mute).await?,
+            Fault::DeafenLeader => partition(fleet, duration, deafen).await?,
             Fault::Bridge => {
-                let both = |network: &Network| network.cut(leader, follower).and_then(|()| network.cut(follower, leader));
-                cut(fleet, span, both).await?;
+                let both = |network: &Network| network.block(leader, follower).and_then(|()| network.block(follower, leader));
+                partition(fleet, duration, both).await?;
             }
             Fault::TerminateLeader => {
                 // Its end is awaited while the others go on; nothing here blocks them.
@@ -102,10 +102,10 @@ impl Fault {
             }
             Fault::MoveLeadership => fleet.move_leadership().await?,
             // Any member, the leader too.
-            Fault::RemoveAndAdd => fleet.remove_and_add(dice.index(3)).await?,
+            Fault::RemoveAndAdd => fleet.remove_and_add(rng.index(3)).await?,
             Fault::LoseVolume => {
                 // A volume that goes while the others are behind is more than three members can bear.
-                fleet.all_ready().await?;
+                fleet.wait_all_ready().await?;
                 fleet.lose_volume(follower).await?;
             }
         }
@@ -117,20 +117,20 @@ async fn restart(fleet: &mut Fleet, members: &[usize], after: Duration) -> Resul
     // All signals before the first wait: they die together.
     members
         .iter()
-        .try_for_each(|number| fleet.member(*number).process()?.signal("KILL"))?;
-    members.iter().try_for_each(|number| fleet.member(*number).kill())?;
+        .try_for_each(|index| fleet.member(*index).process()?.signal("KILL"))?;
+    members.iter().try_for_each(|index| fleet.member(*index).kill())?;
     tokio::time::sleep(after).await;
-    members.iter().try_for_each(|number| fleet.start_member(*number))
+    members.iter().try_for_each(|index| fleet.start_member(*index))
 }
 
-async fn freeze(fleet: &mut Fleet, number: usize, span: Duration) -> Result<()> {
-    fleet.member(number).process()?.signal("STOP")?;
-    tokio::time::sleep(span).await;
-    fleet.member(number).process()?.signal("CONT")
+async fn freeze(fleet: &mut Fleet, index: usize, duration: Duration) -> Result<()> {
+    fleet.member(index).process()?.signal("STOP")?;
+    tokio::time::sleep(duration).await;
+    fleet.member(index).process()?.signal("CONT")
 }
 
-async fn cut(fleet: &mut Fleet, span: Duration, how: impl FnOnce(&Network) -> Result<()>) -> Result<()> {
-    how(&fleet.network)?;
-    tokio::time::sleep(span).await;
+async fn partition(fleet: &mut Fleet, duration: Duration, block: impl FnOnce(&Network) -> Result<()>) -> Result<()> {
+    block(&fleet.network)?;
+    tokio::time::sleep(duration).await;
     fleet.network.heal()
 }

@@ -15,10 +15,10 @@ pub fn is_enforced() -> bool {
 /// # Panics
 /// In a benchmark run, if `measured` exceeds `limit`.
 #[track_caller]
-pub fn check(what: &str, measured: Duration, limit: Duration) {
-    println!("{what}: {measured:.2?} (benchmark limit: {limit:.2?})");
+pub fn check(label: &str, measured: Duration, limit: Duration) {
+    println!("{label}: {measured:.2?} (benchmark limit: {limit:.2?})");
     assert!(
         measured <= limit || !is_enforced(),
-        "{what}: {measured:.2?} exceeds the limit of {limit:.2?}"
+        "{label}: {measured:.2?} exceeds the limit of {limit:.2?}"
     );
 }

@@ -20,28 +20,28 @@ use kvfleet_client::data::{
     Ack, AddOptions, Change, ChangedList, ChangesOptions, Check, Client, Consistency, DeleteOptions, End, Error, ExportOptions, GetOptions,
     Imported, ListOptions, OnConflict, Operation, Patch, Patched, PutOptions, Record, ScanOptions, Transaction, Value, Written,
 };
-use kvfleet_local_cluster::{fleet::Program, group::Group, ports, process::Process, wait};
-use kvfleet_proof::verdict;
+use kvfleet_local_cluster::{fleet::Binary, group::GroupConfig, ports, process::Process, wait};
+use kvfleet_proof::harness;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value as Json, json};
 
 /// For the member to form its group, and for a call with all its repetitions.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// covers row 37
 #[test]
 fn the_rust_client_passes_every_scenario() {
-    play_all(Route::Direct);
+    run_scenarios(Route::Direct);
 }
 
 #[test]
 fn the_rust_client_passes_every_scenario_behind_nginx() {
-    play_all(Route::Nginx);
+    run_scenarios(Route::Nginx);
 }
 
 #[test]
 fn the_rust_client_passes_every_scenario_with_unknown_fields_in_all_responses() {
-    play_all(Route::LaterServer);
+    run_scenarios(Route::LaterServer);
 }
 
 #[test]
@@ -49,33 +49,33 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
     let directory = std::env::temp_dir().join(format!("kvfleet-new-codes-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
-    verdict::run(async {
-        let port = ports::free(7, 2_100)?;
+    harness::run(async {
+        let port = ports::find_free(7, 2_100)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
         let _proxy = start_later_server(&scenarios, &directory, port, &["--new-codes"]).await?;
         member.port = port + 6;
 
         let batch = [Operation::put("a", "1"), Operation::create("a", "2")];
-        let done = member
+        let result = member
             .client("acme")
             .await?
-            .repeating(PATIENCE)
-            .batch_of_each(&batch)
+            .with_retries(TIMEOUT)
+            .batch_non_atomic(&batch)
             .await?
             .results
             .remove(1);
-        assert_eq!((done.status, done.code), (409, Some(Code::Internal)));
-        assert!(done.detail.unwrap().ends_with("(new-key-exists)"));
+        assert_eq!((result.status, result.code), (409, Some(Code::Internal)));
+        assert!(result.detail.unwrap().ends_with("(new-key-exists)"));
 
         let slow = member.client("slow").await?;
-        let error = wait::until(PATIENCE, async || match slow.usage().await {
+        let error = wait::until(TIMEOUT, async || match slow.usage().await {
             Err(Error::Refused(problem)) if problem.status == 429 => Ok(Error::Refused(problem)),
             other => bail!("{other:?}"),
         });
         let error = error.await?;
         assert!(error.is_retryable() && error.to_string().ends_with("(new-rate-limited)"), "{error}");
         // Each write after the first is refused, and may be repeated only because the problem says so.
-        let slow = slow.repeating(PATIENCE);
+        let slow = slow.with_retries(TIMEOUT);
         for _ in 0..2 {
             slow.put("a", "1", &PutOptions::default()).await?;
         }
@@ -93,13 +93,13 @@ enum Route {
     LaterServer,
 }
 
-fn play_all(route: Route) {
+fn run_scenarios(route: Route) {
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
     let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
-    verdict::run(async {
+    harness::run(async {
         // The member's five ports, then the two of nginx. The tests run at once, so they search from different offsets.
-        let port = ports::free(7, route as u16 * 700)?;
+        let port = ports::find_free(7, route as u16 * 700)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
         let _proxy = match route {
             Route::Direct => None,
@@ -119,10 +119,10 @@ fn play_all(route: Route) {
         files.sort();
         let mut count = 0;
         for file in files {
-            let listed: Vec<Json> = serde_yaml::from_str(&fs::read_to_string(&file)?).with_context(|| file.display().to_string())?;
-            for scenario in listed {
-                let about = format!("{}: {}", file.display(), scenario["scenario"]);
-                member.play(&scenario).await.with_context(|| about)?;
+            let parsed: Vec<Json> = serde_yaml::from_str(&fs::read_to_string(&file)?).with_context(|| file.display().to_string())?;
+            for scenario in parsed {
+                let label = format!("{}: {}", file.display(), scenario["scenario"]);
+                member.run_scenario(&scenario).await.with_context(|| label)?;
                 count += 1;
             }
         }
@@ -134,15 +134,15 @@ fn play_all(route: Route) {
 }
 
 fn start_nginx(scenarios: &Path, directory: &Path, member_port: u16) -> Result<Process> {
-    let found = Command::new(scenarios.join("../../dev/nginx")).output()?;
-    ensure!(found.status.success(), "{}", String::from_utf8_lossy(&found.stderr));
+    let output = Command::new(scenarios.join("../../dev/nginx")).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut config = fs::read_to_string(scenarios.join("nginx.conf"))?;
     for (name, offset) in [("MEMBER_PORT", 0), ("DEFAULT_PORT", 5), ("REWRITING_PORT", 6)] {
         config = config.replace(name, &(member_port + offset).to_string());
     }
     let file = directory.join("nginx.conf");
     fs::write(&file, config)?;
-    let mut command = Command::new(String::from_utf8(found.stdout)?.trim());
+    let mut command = Command::new(String::from_utf8(output.stdout)?.trim());
     Process::start(command.arg("-p").arg(directory).arg("-c").arg(file), &directory.join("nginx.log"))
 }
 
@@ -154,25 +154,25 @@ async fn start_later_server(scenarios: &Path, directory: &Path, member_port: u16
     command.args(ports.map(|port| port.to_string())).args(flags);
     let process = Process::start(&mut command, &directory.join("proxy.log"))?;
     for port in ports {
-        wait::until(PATIENCE, async || Ok(TcpStream::connect(("127.0.0.1", port))?)).await?;
+        wait::until(TIMEOUT, async || Ok(TcpStream::connect(("127.0.0.1", port))?)).await?;
     }
     Ok(process)
 }
 
 /// A member alone, with tenants.
 struct Member {
-    group: Group,
+    group: GroupConfig,
     port: u16,
     _process: Process,
 }
 
 impl Member {
     fn start(tenants: &Path, directory: &Path, port: u16) -> Result<Self> {
-        let program = Program::under_test()?.path;
+        let binary = Binary::under_test()?.path;
         let tenants = fs::read_to_string(tenants)?;
         let (_, items) = tenants.split_once("tenants:\n").context("a list of tenants")?;
-        let group = Group::new(&program, directory, items)?;
-        let mut command = Command::new(program);
+        let group = GroupConfig::new(&binary, directory, items)?;
+        let mut command = Command::new(binary);
         command.args(group.arguments("a", &directory.join("data"), &format!("a=127.0.0.1:{}", port + 4)));
         command.arg("--disk-reserve=16Mi");
         for (port, name) in (port..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
@@ -186,22 +186,22 @@ impl Member {
     }
 
     async fn client(&self, tenant: &str) -> Result<Client> {
-        let token = wait::until(PATIENCE, async || self.group.token(tenant)).await?;
+        let token = wait::until(TIMEOUT, async || self.group.token(tenant)).await?;
         let endpoint = format!("http://127.0.0.1:{}/api/v1/tenants/{tenant}", self.port);
         Ok(Client::new(&endpoint, &token)?)
     }
 
-    async fn play(&self, scenario: &Json) -> Result<()> {
+    async fn run_scenario(&self, scenario: &Json) -> Result<()> {
         let tenant = scenario["tenant"].as_str().unwrap_or("acme");
-        let client = self.client(tenant).await?.repeating(PATIENCE);
+        let client = self.client(tenant).await?.with_retries(TIMEOUT);
         clear(&client).await?;
-        let mut kept = BTreeMap::new();
+        let mut variables = BTreeMap::new();
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {
-            let step = filled(step, &kept);
-            let end = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));
-            while let Err(complaint) = take(&client, &step, &mut kept).await {
-                if Instant::now() >= end {
-                    return Err(complaint.context(format!("step {number}, {}", step["call"])));
+            let step = substitute(step, &variables);
+            let deadline = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));
+            while let Err(error) = run_step(&client, &step, &mut variables).await {
+                if Instant::now() >= deadline {
+                    return Err(error.context(format!("step {number}, {}", step["call"])));
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -228,77 +228,84 @@ async fn clear(client: &Client) -> Result<()> {
 }
 
 /// With what was kept in place of `$name`, and repeated text written out.
-fn filled(given: &Json, kept: &BTreeMap<String, Json>) -> Json {
-    match given {
+fn substitute(input: &Json, variables: &BTreeMap<String, Json>) -> Json {
+    match input {
         Json::Object(members) => match (members.get("repeat"), members.get("times")) {
             (Some(text), Some(times)) => text.as_str().unwrap().repeat(times.as_u64().unwrap().try_into().unwrap()).into(),
-            _ => members.iter().map(|(name, value)| (name.clone(), filled(value, kept))).collect(),
+            _ => members
+                .iter()
+                .map(|(name, value)| (name.clone(), substitute(value, variables)))
+                .collect(),
         },
-        Json::Array(members) => members.iter().map(|value| filled(value, kept)).collect(),
-        Json::String(text) => text.strip_prefix('$').map_or_else(|| given.clone(), |name| kept[name].clone()),
-        _ => given.clone(),
+        Json::Array(members) => members.iter().map(|value| substitute(value, variables)).collect(),
+        Json::String(text) => text.strip_prefix('$').map_or_else(|| input.clone(), |name| variables[name].clone()),
+        _ => input.clone(),
     }
 }
 
 /// Makes a step's call and compares its answer.
-async fn take(client: &Client, step: &Json, kept: &mut BTreeMap<String, Json>) -> Result<()> {
+async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String, Json>) -> Result<()> {
     let step = step.as_object().context("a step")?;
     let unknown = step
         .keys()
         .find(|name| !["call", "with", "gives", "fails", "keep", "within", "key"].contains(&name.as_str()));
     ensure!(unknown.is_none(), "a step has no {unknown:?}");
-    let mut with = With(step.get("with").and_then(Json::as_object).cloned().unwrap_or_default());
-    let keyed = step.get("key").and_then(Json::as_str).map(|key| client.once(key));
+    let mut args = StepArgs(step.get("with").and_then(Json::as_object).cloned().unwrap_or_default());
+    let keyed = step.get("key").and_then(Json::as_str).map(|key| client.with_idempotency_key(key));
     let client = keyed.as_ref().unwrap_or(client);
-    let answer = call(client, step["call"].as_str().context("a call")?, &mut with).await;
-    assert!(with.0.is_empty(), "the Rust client does not take {:?}", with.0);
-    let answer = match (answer, step.get("fails")) {
-        (Ok(answer), None) => answer,
-        (Ok(answer), Some(_)) => bail!("it did not fail: {answer}"),
+    let response = call(client, step["call"].as_str().context("a call")?, &mut args).await;
+    assert!(args.0.is_empty(), "the Rust client does not take {:?}", args.0);
+    let response = match (response, step.get("fails")) {
+        (Ok(response), None) => response,
+        (Ok(response), Some(_)) => bail!("it did not fail: {response}"),
         (Err(error), None) => return Err(error.context("it failed")),
-        (Err(error), Some(wanted)) => {
-            let seen = failure(error.downcast_ref().context("no error of the client")?);
-            ensure!(has(&seen, wanted), "it failed with {seen}");
+        (Err(error), Some(expected)) => {
+            let actual = error_json(error.downcast_ref().context("no error of the client")?);
+            ensure!(contains(&actual, expected), "it failed with {actual}");
             return Ok(());
         }
     };
-    if let Some(wanted) = step.get("gives") {
-        ensure!(has(&answer, wanted), "it gave {answer}");
+    if let Some(expected) = step.get("gives") {
+        ensure!(contains(&response, expected), "it gave {response}");
     }
     for (name, field) in step.get("keep").and_then(Json::as_object).into_iter().flatten() {
-        kept.insert(name.clone(), answer[field.as_str().unwrap()].clone());
+        variables.insert(name.clone(), response[field.as_str().unwrap()].clone());
     }
     Ok(())
 }
 
 /// Whether all that is wanted is in the answer; what is not there is `null`.
-fn has(answer: &Json, wanted: &Json) -> bool {
-    match (answer, wanted) {
-        (Json::Object(_), Json::Object(wanted)) => wanted.iter().all(|(name, value)| has(&answer[name], value)),
-        (Json::Array(answer), Json::Array(wanted)) => {
-            answer.len() == wanted.len() && answer.iter().zip(wanted).all(|(answer, wanted)| has(answer, wanted))
+fn contains(response: &Json, expected: &Json) -> bool {
+    match (response, expected) {
+        (Json::Object(_), Json::Object(expected)) => expected.iter().all(|(name, value)| contains(&response[name], value)),
+        (Json::Array(response), Json::Array(expected)) => {
+            response.len() == expected.len()
+                && response
+                    .iter()
+                    .zip(expected)
+                    .all(|(response, expected)| contains(response, expected))
         }
-        _ => answer == wanted,
+        _ => response == expected,
     }
 }
 
-fn failure(error: &Error) -> Json {
-    let mut seen = match error {
+fn error_json(error: &Error) -> Json {
+    let mut actual = match error {
         Error::Refused(problem) => json!(problem),
         _ => json!({}),
     };
-    seen["retryable"] = json!(error.is_retryable());
-    seen["outcome"] = json!(error.outcome());
-    seen
+    actual["retryable"] = json!(error.is_retryable());
+    actual["outcome"] = json!(error.outcome());
+    actual
 }
 
 /// The arguments of a call; each is taken out as it is used.
-struct With(Map<String, Json>);
+struct StepArgs(Map<String, Json>);
 
-impl With {
+impl StepArgs {
     fn take<T: DeserializeOwned>(&mut self, name: &str) -> Option<T> {
-        let given = self.0.remove(name)?;
-        Some(serde_json::from_value(given).unwrap_or_else(|error| panic!("{name}: {error}")))
+        let input = self.0.remove(name)?;
+        Some(serde_json::from_value(input).unwrap_or_else(|error| panic!("{name}: {error}")))
     }
 
     fn key(&mut self) -> String {
@@ -312,7 +319,7 @@ impl With {
     fn value(&mut self) -> Option<Value> {
         Some(match self.0.remove("value")? {
             Json::String(text) => text.into(),
-            Json::Object(mut marked) => match (marked.remove("bytes"), marked.remove("json")) {
+            Json::Object(mut tagged) => match (tagged.remove("bytes"), tagged.remove("json")) {
                 (Some(bytes), None) => serde_json::from_value::<Vec<u8>>(bytes).unwrap().into(),
                 (None, Some(json)) => json.into(),
                 _ => panic!("neither bytes nor json"),
@@ -416,8 +423,8 @@ impl With {
     }
 
     fn operations(&mut self, name: &str) -> Vec<Operation> {
-        let given: Vec<Map<String, Json>> = self.take(name).unwrap_or_default();
-        given.into_iter().map(|given| With(given).operation()).collect()
+        let input: Vec<Map<String, Json>> = self.take(name).unwrap_or_default();
+        input.into_iter().map(|input| StepArgs(input).operation()).collect()
     }
 
     fn operation(mut self) -> Operation {
@@ -464,154 +471,154 @@ impl With {
     }
 
     fn checks(&mut self) -> Vec<Check> {
-        let given: Vec<Map<String, Json>> = self.take("checks").unwrap_or_default();
-        let check = |mut given: With| match (given.key(), given.take("revision"), given.take("exists")) {
+        let input: Vec<Map<String, Json>> = self.take("checks").unwrap_or_default();
+        let check = |mut input: StepArgs| match (input.key(), input.take("revision"), input.take("exists")) {
             (key, Some(revision), None) => Check::revision(key, revision),
             (key, None, Some(true)) => Check::exists(key),
             (key, None, Some(false)) => Check::absent(key),
             other => panic!("no such check: {other:?}"),
         };
-        given.into_iter().map(|given| check(With(given))).collect()
+        input.into_iter().map(|input| check(StepArgs(input))).collect()
     }
 }
 
 /// The answer of a call as the scenarios write it.
-async fn call(client: &Client, name: &str, with: &mut With) -> Result<Json> {
+async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
     Ok(match name {
         "put" => {
-            let (key, value, options) = (with.key(), with.bytes(), with.options());
-            written(client.put(&key, value, &options).await?)
+            let (key, value, options) = (args.key(), args.bytes(), args.options());
+            written_json(client.put(&key, value, &options).await?)
         }
         "create" => {
-            let (key, value, options) = (with.key(), with.value().context("a value")?, with.options());
-            written(client.create(&key, value, &options).await?)
+            let (key, value, options) = (args.key(), args.value().context("a value")?, args.options());
+            written_json(client.create(&key, value, &options).await?)
         }
         "update" => {
-            let (key, value, options) = (with.key(), with.bytes(), with.options());
-            patched(&client.update(&key, value, &options).await?)
+            let (key, value, options) = (args.key(), args.bytes(), args.options());
+            patched_json(&client.update(&key, value, &options).await?)
         }
         "patch" => {
-            let (key, patch, options) = (with.key(), with.patch(), with.options());
-            patched(&client.patch(&key, &patch, &options).await?)
+            let (key, patch, options) = (args.key(), args.patch(), args.options());
+            patched_json(&client.patch(&key, &patch, &options).await?)
         }
         "get" => {
-            let (key, options) = (with.key(), with.read());
+            let (key, options) = (args.key(), args.read());
             let item = client.get_with(&key, &options).await?;
             item.map_or(Json::Null, |item| {
                 let staleness = item.staleness.map(|age| age.as_secs_f64());
-                json!({"value": plain(&item.value), "content_type": item.content_type, "revision": item.revision, "staleness": staleness})
+                json!({"value": value_json(&item.value), "content_type": item.content_type, "revision": item.revision, "staleness": staleness})
             })
         }
         "delete" => {
-            let (key, timestamp, ack) = (with.key(), with.take("timestamp"), with.ack());
+            let (key, timestamp, ack) = (args.key(), args.take("timestamp"), args.ack());
             client.delete_with(&key, DeleteOptions { timestamp, ack }).await?.into()
         }
         "add" => {
-            let (key, amount) = (with.key(), with.take("amount").context("an amount")?);
+            let (key, amount) = (args.key(), args.take("amount").context("an amount")?);
             let options = AddOptions {
-                min: with.take("min"),
-                max: with.take("max"),
-                ttl: with.duration("ttl"),
-                if_revision: with.take("if_revision"),
-                timestamp: with.take("timestamp"),
-                ack: with.ack(),
+                min: args.take("min"),
+                max: args.take("max"),
+                ttl: args.duration("ttl"),
+                if_revision: args.take("if_revision"),
+                timestamp: args.take("timestamp"),
+                ack: args.ack(),
             };
             let counted = client.add_with(&key, amount, &options).await?;
             json!({"value": counted.value, "revision": counted.revision})
         }
         "push" => {
-            let (key, values) = (with.key(), with.take::<Vec<String>>("values").context("values")?);
+            let (key, values) = (args.key(), args.take::<Vec<String>>("values").context("values")?);
             let values: Vec<_> = values.iter().map(String::as_str).collect();
-            changed(&client.push_with(&key, &values, &with.list()).await?)
+            list_json(&client.push_with(&key, &values, &args.list()).await?)
         }
         "pop" => {
-            let (key, count) = (with.key(), with.take("count").unwrap_or(1));
-            changed(&client.pop_with(&key, count, &with.list()).await?)
+            let (key, count) = (args.key(), args.take("count").unwrap_or(1));
+            list_json(&client.pop_with(&key, count, &args.list()).await?)
         }
-        "delete_range" => delete_range(client, with).await?,
+        "delete_range" => delete_range(client, args).await?,
         "left_to_delete" => {
-            let left = client.left_to_delete(with.take("revision").context("a revision")?).await?;
-            json!({"left": left.left, "more": left.more})
+            let pending = client.left_to_delete(args.take("revision").context("a revision")?).await?;
+            json!({"left": pending.left, "more": pending.more})
         }
-        "changes" => changes(client, with).await?,
+        "changes" => changes(client, args).await?,
         "get_many" => {
-            let (keys, options) = (with.take::<Vec<String>>("keys").context("keys")?, with.read());
-            let several = client.get_many(&keys, &options).await?;
-            json!({"items": records(&several.items), "left": several.left, "revision": several.revision})
+            let (keys, options) = (args.take::<Vec<String>>("keys").context("keys")?, args.read());
+            let result = client.get_many(&keys, &options).await?;
+            json!({"items": records(&result.items), "left": result.left, "revision": result.revision})
         }
         "scan" => {
-            let page = client.scan(&with.scan()).await?;
+            let page = client.scan(&args.scan()).await?;
             json!({"items": records(&page.items), "prefixes": page.prefixes, "cursor": page.cursor, "revision": page.revision})
         }
-        "count" => client.count(&with.scan()).await?.into(),
-        "batch" => answered(client.batch(&with.operations("operations")).await?),
-        "batch_of_each" => answered(client.batch_of_each(&with.operations("operations")).await?),
+        "count" => client.count(&args.scan()).await?.into(),
+        "batch" => to_json(client.batch(&args.operations("operations")).await?),
+        "batch_of_each" => to_json(client.batch_non_atomic(&args.operations("operations")).await?),
         "transaction" => {
-            let (checks, then, otherwise) = (with.checks(), with.operations("then"), with.operations("otherwise"));
-            answered(client.transaction(&Transaction { checks, then, otherwise }).await?)
+            let (checks, then, otherwise) = (args.checks(), args.operations("then"), args.operations("otherwise"));
+            to_json(client.transaction(&Transaction { checks, then, otherwise }).await?)
         }
         "export_records" => {
-            let mut export = client.export_records(with.export());
-            let mut seen = Vec::new();
+            let mut export = client.export_records(args.export());
+            let mut items = Vec::new();
             while let Some(next) = export.next().await? {
                 ensure!(
                     export.revision() >= Some(next.revision),
                     "{next:?} came after {:?}",
                     export.revision()
                 );
-                seen.push(record(&next));
+                items.push(record(&next));
             }
-            seen.into()
+            items.into()
         }
-        "import_records" => answered(import(client, with).await?),
-        "usage" => answered(client.usage().await?),
-        "whoami" => answered(client.whoami().await?),
+        "import_records" => to_json(import(client, args).await?),
+        "usage" => to_json(client.usage().await?),
+        "whoami" => to_json(client.whoami().await?),
         other => panic!("the Rust client has no call `{other}`"),
     })
 }
 
 /// Records that are given, or those of an export.
-async fn import(client: &Client, with: &mut With) -> Result<Imported> {
-    let mut import = client.import_records(match with.take::<String>("on_conflict").as_deref() {
+async fn import(client: &Client, args: &mut StepArgs) -> Result<Imported> {
+    let mut import = client.import_records(match args.take::<String>("on_conflict").as_deref() {
         None | Some("overwrite") => OnConflict::Overwrite,
         Some("skip") => OnConflict::Skip,
         Some("fail") => OnConflict::Fail,
         Some(other) => bail!("on_conflict: {other}"),
     });
-    if let Some(exported) = with.take("exported") {
-        import.copy(&mut client.export_records(With(exported).export())).await?;
+    if let Some(exported) = args.take("exported") {
+        import.copy(&mut client.export_records(StepArgs(exported).export())).await?;
     }
-    import.add_all(with.operations("records")).await?;
+    import.add_all(args.operations("records")).await?;
     Ok(import.finish().await?)
 }
 
-async fn delete_range(client: &Client, with: &mut With) -> Result<Json> {
-    let prefix: String = with.take("prefix").context("a prefix")?;
-    if with.take("dry_run").unwrap_or_default() {
+async fn delete_range(client: &Client, args: &mut StepArgs) -> Result<Json> {
+    let prefix: String = args.take("prefix").context("a prefix")?;
+    if args.take("dry_run").unwrap_or_default() {
         return Ok(json!({"would_delete": client.would_delete(&prefix).await?}));
     }
-    let done = if prefix.is_empty() && with.take("all").unwrap_or_default() {
+    let result = if prefix.is_empty() && args.take("all").unwrap_or_default() {
         client.delete_all().await?
     } else {
         client.delete_range(&prefix).await?
     };
-    Ok(json!({"deleted": done.deleted, "revision": done.revision}))
+    Ok(json!({"deleted": result.deleted, "revision": result.revision}))
 }
 
 /// The first `take` changes.
-async fn changes(client: &Client, with: &mut With) -> Result<Json> {
-    let count: usize = with.take("take").context("how many to take")?;
+async fn changes(client: &Client, args: &mut StepArgs) -> Result<Json> {
+    let count: usize = args.take("take").context("how many to take")?;
     let mut changes = client.changes(ChangesOptions {
-        since: with.take("since"),
-        prefix: with.take("prefix"),
-        initial: with.take("initial").unwrap_or_default(),
+        since: args.take("since"),
+        prefix: args.take("prefix"),
+        initial: args.take("initial").unwrap_or_default(),
     });
-    let mut seen = Vec::new();
-    while seen.len() < count {
-        let next = tokio::time::timeout(PATIENCE, changes.next()).await;
-        seen.push(change(&next.with_context(|| format!("no change follows {seen:?}"))??));
+    let mut items = Vec::new();
+    while items.len() < count {
+        let next = tokio::time::timeout(TIMEOUT, changes.next()).await;
+        items.push(change(&next.with_context(|| format!("no change follows {items:?}"))??));
     }
-    Ok(seen.into())
+    Ok(items.into())
 }
 
 fn change(change: &Change) -> Json {
@@ -619,19 +626,19 @@ fn change(change: &Change) -> Json {
     json!({"kind": change.kind, "key": change.key, "revision": change.revision, "time": change.time, "item": item})
 }
 
-fn changed(list: &ChangedList) -> Json {
+fn list_json(list: &ChangedList) -> Json {
     json!({"count": list.count, "revision": list.revision, "values": list.values, "meta": list.meta})
 }
 
-fn answered(answer: impl Serialize) -> Json {
-    json!(answer)
+fn to_json(response: impl Serialize) -> Json {
+    json!(response)
 }
 
-fn written(written: Written) -> Json {
+fn written_json(written: Written) -> Json {
     json!({"revision": written.revision, "created": written.created})
 }
 
-fn patched(patched: &Patched) -> Json {
+fn patched_json(patched: &Patched) -> Json {
     json!({"revision": patched.revision, "record": patched.record.as_ref().map(record)})
 }
 
@@ -641,7 +648,7 @@ fn records(records: &[Record]) -> Vec<Json> {
 
 fn record(record: &Record) -> Json {
     json!({
-        "key": record.key, "kind": record.kind, "value": record.value.as_deref().map(plain), "revision": record.revision,
+        "key": record.key, "kind": record.kind, "value": record.value.as_deref().map(value_json), "revision": record.revision,
         "create_revision": record.create_revision, "created_at": record.created_at, "updated_at": record.updated_at,
         "expires_at": record.expires_at, "meta": record.meta, "content_type": record.content_type,
         "count": record.count,
@@ -649,6 +656,6 @@ fn record(record: &Record) -> Json {
 }
 
 /// A value: text if it is UTF-8.
-fn plain(value: &[u8]) -> Json {
+fn value_json(value: &[u8]) -> Json {
     std::str::from_utf8(value).map_or_else(|_| json!({ "bytes": value }), Json::from)
 }

@@ -57,7 +57,7 @@ pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
 
 /// Formats milliseconds with the largest of `h`, `m`, `s` and `ms` that divides them: 90000 is `90s`.
 #[must_use]
-pub fn text(millis: u64) -> String {
+pub fn format(millis: u64) -> String {
     let exact = UNITS.iter().rfind(|(_, factor)| millis.is_multiple_of(*factor));
     let (unit, factor) = exact.unwrap_or(&("ms", 1));
     format!("{}{unit}", millis / factor)
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused_with_the_text() {
+    fn malformed_duration_is_rejected_and_quoted() {
         for text in [
             "", "5", "s", "ms", "1y", "1M", "1.s", "1..5s", "1,5s", "1.5", "1h1d", "1d1w", "1d1d", "-1s", "+1s", "1 s", "1S", "1h30", "h1",
             "1us", "1sm", "٣s",
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_too_long() {
+    fn overflow_is_reported_as_too_long() {
         for text in ["99999999999999999999s", "18446744073709551615h", "18446744073709551615ms1ms"] {
             assert_eq!(parse(text).unwrap_err().problem(), TOO_LONG, "{text}");
         }
@@ -124,16 +124,16 @@ mod tests {
     }
 
     #[test]
-    fn text_uses_the_largest_exact_unit_up_to_hours() {
-        for (millis, written) in [
+    fn format_uses_largest_exact_unit_up_to_hours() {
+        for (millis, formatted) in [
             (75, "75ms"),
             (1_500, "1500ms"),
             (90_000, "90s"),
             (120_000, "2m"),
             (604_800_000, "168h"),
         ] {
-            assert_eq!(text(millis), written);
-            assert_eq!(milliseconds(written), Ok(millis));
+            assert_eq!(format(millis), formatted);
+            assert_eq!(milliseconds(formatted), Ok(millis));
         }
     }
 }

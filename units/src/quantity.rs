@@ -50,7 +50,7 @@ pub fn parse(text: &str) -> Result<u64, UnitError> {
 
 /// Bytes with the largest binary unit that divides them: 1073741824 is `1Gi`.
 #[must_use]
-pub fn text(bytes: u64) -> String {
+pub fn format(bytes: u64) -> String {
     let units = [(60, "Ei"), (50, "Pi"), (40, "Ti"), (30, "Gi"), (20, "Mi"), (10, "Ki")];
     match units.iter().find(|(shift, _)| bytes != 0 && bytes.trailing_zeros() >= *shift) {
         Some((shift, unit)) => format!("{}{unit}", bytes >> shift),
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_quantity_is_refused_with_the_text() {
+    fn malformed_quantity_is_rejected_and_quoted() {
         for text in [
             "", "Gi", "-1", "+1", "1.5", "1.Gi", "1,5Gi", "1.2.3Gi", "1 Gi", "1ki", "10gi", "10KB", "10Kii", "500m", "1e", "1e-3", "0x10",
             "１Gi",
@@ -108,15 +108,15 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_too_large() {
+    fn overflow_is_reported_as_too_large() {
         for text in ["16Ei", "99999999999999999999", "1e20", "1e4294967296", "19E"] {
             assert_eq!(parse(text).unwrap_err().problem(), TOO_LARGE, "{text}");
         }
     }
 
     #[test]
-    fn bytes_are_written_with_the_largest_exact_unit() {
-        for (bytes, written) in [
+    fn format_uses_largest_exact_unit() {
+        for (bytes, formatted) in [
             (0, "0"),
             (1, "1"),
             (1_000, "1000"),
@@ -125,8 +125,8 @@ mod tests {
             (3 << 29, "1536Mi"),
             (1 << 60, "1Ei"),
         ] {
-            assert_eq!(text(bytes), written);
-            assert_eq!(parse(written), Ok(bytes));
+            assert_eq!(format(bytes), formatted);
+            assert_eq!(parse(formatted), Ok(bytes));
         }
     }
 }

@@ -12,15 +12,15 @@ use std::{
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
-    bare, beside,
+    bare,
     cluster::System,
-    feeds,
-    kvfleet::Tenant,
+    compare, feeds,
+    kvfleet::TenantKind,
+    launcher::Launcher,
     migration, neighbours,
-    point::{self, Shape},
-    programs::Programs,
     request::Operation,
-    suite::{self, Plan},
+    suite::{self, SuiteOptions},
+    workload::{self, Workload},
 };
 use serde_json::Value;
 
@@ -33,40 +33,40 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Durable writes.
-    Puts(Single),
+    Puts(SingleArgs),
     /// Linearizable reads.
-    Gets(Single),
+    Gets(SingleArgs),
     /// Reads of what the asked member has.
-    Any(Single),
+    Any(SingleArgs),
     /// Reads by the leader's lease (kvfleet).
-    Leader(Single),
+    Leader(SingleArgs),
     /// Writes that every member holds before they are acknowledged (kvfleet).
-    PutsEverywhere(Single),
+    PutsEverywhere(SingleArgs),
     /// A hundred durable writes in each request.
-    Batches(Single),
+    Batches(SingleArgs),
     /// PATCH of records that exist (kvfleet).
-    Updates(Single),
+    Updates(SingleArgs),
     /// One more on a counter (kvfleet).
-    Counts(Single),
+    Counts(SingleArgs),
     /// A push, then a pop, on lists of 10 elements (kvfleet).
     #[command(name = "lists-of-10")]
-    ListsOf10(Single),
+    ListsOf10(SingleArgs),
     /// The same on lists of 1,000.
     #[command(name = "lists-of-1000")]
-    ListsOf1000(Single),
+    ListsOf1000(SingleArgs),
     /// The same on lists of almost 100,000.
     #[command(name = "lists-of-100000")]
-    ListsOf100000(Single),
+    ListsOf100000(SingleArgs),
     /// Deletions of records that exist, each once (kvfleet).
-    Deletes(Single),
+    Deletes(SingleArgs),
     /// What tenants cost each other, a hot key, and moving a million records.
     Neighbours(Neighbours),
     /// `kvnode` programs against the first of them, in short turns.
-    Beside(Beside),
+    Beside(CompareArgs),
     /// What feeds of changes cost (kvfleet).
     Feeds(Feeds),
     /// Time and memory of the migration from release 0.1.0.
-    Migration(migration::Plan),
+    Migration(migration::MigrationOptions),
     /// Everything, as `make bench`.
     All(All),
     /// The handler that is the ceiling of reads.
@@ -75,7 +75,7 @@ enum Command {
 }
 
 #[derive(Args)]
-struct Single {
+struct SingleArgs {
     /// Connections, each with one request at a time.
     #[arg(long, default_value_t = 64)]
     connections: usize,
@@ -104,11 +104,11 @@ struct Single {
     #[arg(long, default_value_t = 2)]
     threads: usize,
     #[command(flatten)]
-    programs: Programs,
+    programs: Launcher,
 }
 
 #[derive(Args)]
-struct Beside {
+struct CompareArgs {
     /// What is asked.
     #[arg(value_enum)]
     operation: Operation,
@@ -129,25 +129,25 @@ struct Beside {
 #[derive(Args)]
 struct Feeds {
     #[command(flatten)]
-    plan: feeds::Plan,
+    plan: feeds::FeedOptions,
     #[command(flatten)]
-    programs: Programs,
+    programs: Launcher,
 }
 
 #[derive(Args)]
 struct Neighbours {
     #[command(flatten)]
-    plan: neighbours::Plan,
+    plan: neighbours::NeighbourOptions,
     #[command(flatten)]
-    programs: Programs,
+    programs: Launcher,
 }
 
 #[derive(Args)]
 struct All {
     #[command(flatten)]
-    plan: Plan,
+    plan: SuiteOptions,
     #[command(flatten)]
-    programs: Programs,
+    programs: Launcher,
     /// What `cargo bench --bench log` wrote.
     #[arg(long)]
     log: Option<PathBuf>,
@@ -161,94 +161,94 @@ struct All {
 
 fn main() -> Result<()> {
     match Arguments::parse().command {
-        Command::Puts(single) => run(&single, Operation::Puts),
-        Command::Gets(single) => run(&single, Operation::Gets),
-        Command::Any(single) => run(&single, Operation::Any),
-        Command::Leader(single) => run(&single, Operation::Leader),
-        Command::PutsEverywhere(single) => run(&single, Operation::PutsEverywhere),
-        Command::Batches(single) => run(&single, Operation::Batches),
-        Command::Updates(single) => run(&single, Operation::Updates),
-        Command::Counts(single) => run(&single, Operation::Counts),
-        Command::ListsOf10(single) => run(&single, Operation::ListsOf10),
-        Command::ListsOf1000(single) => run(&single, Operation::ListsOf1000),
-        Command::ListsOf100000(single) => run(&single, Operation::ListsOf100000),
-        Command::Deletes(single) => run(&single, Operation::Deletes),
+        Command::Puts(args) => run(&args, Operation::Puts),
+        Command::Gets(args) => run(&args, Operation::Gets),
+        Command::Any(args) => run(&args, Operation::Any),
+        Command::Leader(args) => run(&args, Operation::Leader),
+        Command::PutsEverywhere(args) => run(&args, Operation::PutsEverywhere),
+        Command::Batches(args) => run(&args, Operation::Batches),
+        Command::Updates(args) => run(&args, Operation::Updates),
+        Command::Counts(args) => run(&args, Operation::Counts),
+        Command::ListsOf10(args) => run(&args, Operation::ListsOf10),
+        Command::ListsOf1000(args) => run(&args, Operation::ListsOf1000),
+        Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
+        Command::Deletes(args) => run(&args, Operation::Deletes),
         Command::Neighbours(Neighbours { programs, plan }) => neighbours::run(&programs, &plan),
         Command::Beside(beside) => compare(beside),
-        Command::Feeds(wanted) => {
-            println!("{}", feeds::run(&wanted.programs, &wanted.plan)?);
+        Command::Feeds(feeds) => {
+            println!("{}", feeds::run(&feeds.programs, &feeds.plan)?);
             Ok(())
         }
         Command::Migration(plan) => migration::run(&plan),
-        Command::All(all) => everything(&all),
+        Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
     }
 }
 
-fn run(single: &Single, operation: Operation) -> Result<()> {
-    let programs = &single.programs;
-    let mut cluster = match single.full_cache {
-        true => programs.start_kvfleet(programs.directory.as_deref(), single.members, Tenant::FullCache)?,
-        false => programs.start(single.system, single.members)?,
+fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
+    let programs = &args.programs;
+    let mut cluster = match args.full_cache {
+        true => programs.start_kvfleet(programs.directory.as_deref(), args.members, TenantKind::FullCache)?,
+        false => programs.start(args.system, args.members)?,
     };
-    if single.full_cache {
-        point::fill(&mut cluster, single.keys)?;
-        cluster.rest()?;
+    if args.full_cache {
+        workload::fill(&mut cluster, args.keys)?;
+        cluster.wait_idle()?;
     } else {
-        point::prepare(&mut cluster, operation, single.keys)?;
+        workload::prepare(&mut cluster, operation, args.keys)?;
     }
-    let shape = Shape {
+    let workload = Workload {
         operation,
-        connections: single.connections,
-        threads: single.threads,
-        keys: single.keys,
-        warm_up: Duration::from_secs(single.warm_up),
-        counted: Duration::from_secs(single.seconds),
+        connections: args.connections,
+        threads: args.threads,
+        keys: args.keys,
+        warm_up: Duration::from_secs(args.warm_up),
+        duration: Duration::from_secs(args.seconds),
     };
-    for _ in 0..single.runs {
-        let figures = point::measure(&mut cluster, &shape)?;
-        println!("{} {operation:?} at {}: {figures}", single.system.name(), single.connections);
+    for _ in 0..args.runs {
+        let stats = workload::measure(&mut cluster, &workload)?;
+        println!("{} {operation:?} at {}: {stats}", args.system.name(), args.connections);
     }
     Ok(())
 }
 
-fn compare(beside: Beside) -> Result<()> {
-    let Beside {
+fn compare(beside: CompareArgs) -> Result<()> {
+    let CompareArgs {
         operation,
         kvnodes,
         connections,
         turns,
         directory,
     } = beside;
-    let shape = Shape {
+    let workload = Workload {
         operation,
         connections,
         threads: 2,
         keys: 100_000,
         warm_up: Duration::from_millis(100),
-        counted: Duration::from_millis(700),
+        duration: Duration::from_millis(700),
     };
-    let common = Programs {
+    let launcher = Launcher {
         kvnode: None,
         etcd: None,
         directory,
     };
-    for one in beside::compare(&common, &kvnodes, &shape, turns)? {
-        let cpu = one.figures.members_cpu() * 1e3;
+    for result in compare::run(&launcher, &kvnodes, &workload, turns)? {
+        let cpu = result.stats.members_cpu() * 1e3;
         println!(
             "{}: {:.0}/s, p99 {:.1} ms, {cpu:.0} µs of CPU; of the first: rate {}, p99 {}, CPU {}",
-            one.program.display(),
-            one.figures.rate,
-            one.figures.p99_ms,
-            one.rate,
-            one.p99,
-            one.cpu
+            result.binary.display(),
+            result.stats.rate,
+            result.stats.p99_ms,
+            result.rate,
+            result.p99,
+            result.cpu
         );
     }
     Ok(())
 }
 
-fn everything(all: &All) -> Result<()> {
+fn run_suite(all: &All) -> Result<()> {
     let read = |path: &Path| -> Result<Value> {
         Ok(serde_json::from_slice(
             &fs::read(path).with_context(|| format!("cannot read {}", path.display()))?,

@@ -4,43 +4,47 @@ use std::{thread, time::Duration};
 
 use anyhow::{Result, anyhow};
 
-use super::{Plan, acme, of_tenant, told};
+use super::{NeighbourOptions, light_load, print_stats, tenant_load};
 use crate::{
     cluster::Cluster,
     kvfleet::{GREEDY, GREEDY_RATE},
-    load::{self, Until},
-    point,
+    load::{self, LoadMode},
     request::{Operation, Template},
+    workload,
 };
 
 /// The greedy one begins earlier: its bucket is full, and so are its first requests.
-const BEFORE: Duration = Duration::from_secs(4);
+const HEAD_START: Duration = Duration::from_secs(4);
 
-pub(super) fn run(cluster: &mut Cluster, plan: &Plan) -> Result<()> {
-    point::fill(cluster, 10_000)?;
-    cluster.rest()?;
-    let span = plan.span();
+pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<()> {
+    workload::fill(cluster, 10_000)?;
+    cluster.wait_idle()?;
+    let duration = options.duration();
     for operation in [Operation::Gets, Operation::Puts] {
         let title = operation.title();
-        told(&format!("{title}, alone"), &acme(cluster, operation, plan, span)?, span);
-        let until = Until::Time {
-            warm_up: BEFORE,
-            counted: span,
-        };
-        let greedy = of_tenant(cluster, GREEDY, until, |tenant| Template::kvfleet(Operation::Puts, tenant, 10_000))?;
-        let greedy = thread::spawn(move || load::run(&greedy, || Ok(())));
-        thread::sleep(BEFORE);
-        told(
-            &format!("{title}, beside a tenant above its {GREEDY_RATE}/s"),
-            &acme(cluster, operation, plan, span)?,
-            span,
+        print_stats(
+            &format!("{title}, alone"),
+            &light_load(cluster, operation, options, duration)?,
+            duration,
         );
-        let (tally, ..) = greedy.join().map_err(|_| anyhow!("the greedy load panicked"))??;
-        told("  what that tenant met", &tally, span);
-        if !tally.errors.contains_key("429") {
+        let mode = LoadMode::Timed {
+            warm_up: HEAD_START,
+            duration,
+        };
+        let greedy = tenant_load(cluster, GREEDY, mode, |tenant| Template::kvfleet(Operation::Puts, tenant, 10_000))?;
+        let greedy = thread::spawn(move || load::run(&greedy, || Ok(())));
+        thread::sleep(HEAD_START);
+        print_stats(
+            &format!("{title}, beside a tenant above its {GREEDY_RATE}/s"),
+            &light_load(cluster, operation, options, duration)?,
+            duration,
+        );
+        let (stats, ..) = greedy.join().map_err(|_| anyhow!("the greedy load panicked"))??;
+        print_stats("  what that tenant met", &stats, duration);
+        if !stats.errors.contains_key("429") {
             println!("  it never met its limit: this machine is too slow, or busy, for this comparison");
         }
-        cluster.rest()?;
+        cluster.wait_idle()?;
     }
     Ok(())
 }

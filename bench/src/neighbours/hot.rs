@@ -2,37 +2,37 @@
 
 use anyhow::Result;
 
-use super::Plan;
+use super::NeighbourOptions;
 use crate::{
     cluster::System,
-    point::{self, Figures, Shape},
-    programs::Programs,
+    launcher::Launcher,
     request::Operation,
+    workload::{self, RunStats, Workload},
 };
 
 /// The systems take turns.
 const ROUNDS: usize = 3;
 
-pub(super) fn run(programs: &Programs, plan: &Plan) -> Result<()> {
-    let mut systems = [programs.start(System::Kvfleet, 3)?, programs.start(System::Bare, 1)?];
-    let shape = Shape {
+pub(super) fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {
+    let mut systems = [launcher.start(System::Kvfleet, 3)?, launcher.start(System::Bare, 1)?];
+    let workload = Workload {
         operation: Operation::Any,
         connections: 64,
         threads: 2,
         keys: 1,
         warm_up: std::time::Duration::from_secs(1),
-        counted: plan.span(),
+        duration: options.duration(),
     };
     let mut runs = [const { Vec::new() }; 2];
     for (cluster, _) in systems.iter_mut().zip(&runs) {
-        point::prepare(cluster, shape.operation, shape.keys)?;
+        workload::prepare(cluster, workload.operation, workload.keys)?;
     }
     for _ in 0..ROUNDS {
         for (cluster, runs) in systems.iter_mut().zip(&mut runs) {
-            runs.push(point::measure(cluster, &shape)?);
+            runs.push(workload::measure(cluster, &workload)?);
         }
     }
-    let [kvfleet, bare] = runs.map(|runs| Figures::median(&runs));
+    let [kvfleet, bare] = runs.map(|runs| RunStats::median(&runs));
     println!("gets of one key, 64 connections, `consistency=any`: {kvfleet}");
     println!("the bare handler: {bare}");
     println!("share of the bare handler: {:.0} %", 100.0 * kvfleet.rate / bare.rate);

@@ -1,9 +1,9 @@
 //! What the load may ask, and what each operation needs and stores.
 
-use super::{BATCH, KEY, VALUE};
+use super::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
 
 /// Elements of all lists of one length together.
-const ELEMENTS: usize = 1_000_000;
+const TOTAL_ELEMENTS: usize = 1_000_000;
 
 /// What the load asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -18,7 +18,7 @@ pub enum Operation {
     Leader,
     /// Writes with `ack=all`.
     PutsEverywhere,
-    /// [`BATCH`] durable writes in one request, all or none (etcd: a transaction).
+    /// [`BATCH_SIZE`] durable writes in one request, all or none (etcd: a transaction).
     Batches,
     /// Changes of records that exist.
     Updates,
@@ -39,7 +39,7 @@ pub enum Operation {
 
 impl Operation {
     /// Each that has a price of its own, for one table.
-    pub const PRICED: [Operation; 9] = [
+    pub const COST_TABLE: [Operation; 9] = [
         Operation::Gets,
         Operation::Puts,
         Operation::Updates,
@@ -70,22 +70,22 @@ impl Operation {
     }
 
     /// Whether it writes.
-    pub fn writes(self) -> bool {
+    pub fn is_write(self) -> bool {
         !matches!(self, Operation::Gets | Operation::Any | Operation::Leader)
     }
 
     /// Whether etcd is asked for the like.
-    pub fn is_of_etcd(self) -> bool {
+    pub fn supported_by_etcd(self) -> bool {
         matches!(self, Operation::Puts | Operation::Gets | Operation::Any | Operation::Batches)
     }
 
     /// Whether the records must be there before, or it would be measured on absent ones. Those that are deleted are written for each run.
     pub fn needs_records(self) -> bool {
-        !self.writes() || self == Operation::Updates
+        !self.is_write() || self == Operation::Updates
     }
 
     /// How many elements its lists have.
-    pub fn elements(self) -> Option<usize> {
+    pub fn list_len(self) -> Option<usize> {
         match self {
             Operation::ListsOf10 => Some(10),
             Operation::ListsOf1000 => Some(1_000),
@@ -96,21 +96,21 @@ impl Operation {
     }
 
     /// On how many records it is measured, where others have so many keys: long lists are few.
-    pub fn records(self, keys: usize) -> usize {
-        self.elements().map_or(keys, |elements| keys.min(ELEMENTS / elements))
+    pub fn record_count(self, keys: usize) -> usize {
+        self.list_len().map_or(keys, |elements| keys.min(TOTAL_ELEMENTS / elements))
     }
 
     /// Bytes of key and value that a request stores; none where that is not what it costs.
-    pub fn stores(self) -> Option<usize> {
+    pub fn stored_bytes(self) -> Option<usize> {
         match self {
-            Operation::Puts | Operation::PutsEverywhere | Operation::Updates => Some(KEY + VALUE),
-            Operation::Batches => Some(BATCH * (KEY + VALUE)),
+            Operation::Puts | Operation::PutsEverywhere | Operation::Updates => Some(KEY_BYTES + VALUE_BYTES),
+            Operation::Batches => Some(BATCH_SIZE * (KEY_BYTES + VALUE_BYTES)),
             _ => None,
         }
     }
 
     /// What its keys begin with: a counter is no list, and neither is a value.
-    pub(super) fn letter(self) -> char {
+    pub(super) fn key_prefix(self) -> char {
         match self {
             Operation::Counts => 'c',
             Operation::ListsOf10 => 's',

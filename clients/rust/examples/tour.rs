@@ -15,9 +15,9 @@ use serde_json::json;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let named = |name: &str| env::var(name).map_err(|_| format!("{name} is not set: see the top of clients/rust/examples/tour.rs"));
-    let client = Client::new(&named("KVFLEET_ENDPOINT")?, &named("KVFLEET_TOKEN")?)?;
-    Ok(tour(&client.repeating(Duration::from_secs(10))).await?)
+    let variable = |name: &str| env::var(name).map_err(|_| format!("{name} is not set: see the top of clients/rust/examples/tour.rs"));
+    let client = Client::new(&variable("KVFLEET_ENDPOINT")?, &variable("KVFLEET_TOKEN")?)?;
+    Ok(tour(&client.with_retries(Duration::from_secs(10))).await?)
 }
 
 /// Everything below `tour/`.

@@ -31,7 +31,7 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 
-use self::connections::Connections;
+use self::connections::ConnectionPool;
 use crate::tls::TlsError;
 
 /// A member that is alive answers within a heartbeat or an election; one that is not must not hold up the others.
@@ -42,7 +42,7 @@ const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LEVEL_POLLS: u32 = 20;
 
 /// The body of a call that has none.
-const NOTHING: Option<&()> = None;
+const NO_BODY: Option<&()> = None;
 
 /// The operator's side of the connection, PEM.
 #[derive(Clone)]
@@ -127,7 +127,7 @@ impl Error {
 /// A client for all members of one cluster. Cheap to clone; clones share connections.
 #[derive(Clone, Debug)]
 pub struct AdminClient {
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionPool>,
     fence: Option<Arc<dyn Fence>>,
     shard: Option<u32>,
 }
@@ -142,7 +142,7 @@ impl AdminClient {
             .and_then(|material| material.client(cluster_id))
             .map_err(TlsError::from)?;
         Ok(AdminClient {
-            connections: Arc::new(Connections::new(config)),
+            connections: Arc::new(ConnectionPool::new(config)),
             fence: None,
             shard: None,
         })
@@ -157,7 +157,7 @@ impl AdminClient {
 
     /// The same client, whose every call carries the fence's epoch and whose writes ask it first.
     #[must_use]
-    pub fn fenced(mut self, fence: impl Fence) -> Self {
+    pub fn with_fence(mut self, fence: impl Fence) -> Self {
         self.fence = Some(Arc::new(fence));
         self
     }
@@ -167,7 +167,7 @@ impl AdminClient {
     /// # Errors
     /// [`Error`]
     pub async fn members(&self, address: SocketAddr) -> Result<MemberReport, Error> {
-        self.call(address, Method::GET, path::admin::MEMBERS, NOTHING).await
+        self.call(address, Method::GET, path::admin::MEMBERS, NO_BODY).await
     }
 
     /// Forms the group; repeated for the same formation it changes nothing.
@@ -175,8 +175,8 @@ impl AdminClient {
     /// # Errors
     /// [`Code::Conflict`] when the member is part of another formation.
     pub async fn initialize(&self, address: SocketAddr, formation: &Initialize) -> Result<(), Error> {
-        let done = self.call::<IgnoredAny>(address, Method::POST, path::admin::INITIALIZE, Some(formation));
-        done.await.map(drop)
+        let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::INITIALIZE, Some(formation));
+        result.await.map(drop)
     }
 
     /// Makes this member the only voter of a new group; repeated for the same term it changes nothing.
@@ -184,8 +184,8 @@ impl AdminClient {
     /// # Errors
     /// [`Code::Conflict`] when it is another member, or its group has a quorum.
     pub async fn rebuild(&self, address: SocketAddr, rebuild: &Rebuild) -> Result<(), Error> {
-        let done = self.call::<IgnoredAny>(address, Method::POST, path::admin::REBUILD, Some(rebuild));
-        done.await.map(drop)
+        let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::REBUILD, Some(rebuild));
+        result.await.map(drop)
     }
 
     /// Makes a blank member a learner. It votes once it is [promoted](AdminClient::promote).
@@ -201,7 +201,7 @@ impl AdminClient {
     /// # Errors
     /// As [`AdminClient::add_member`].
     pub async fn promote(&self, address: SocketAddr, id: u64) -> Result<MembersChanged, Error> {
-        self.call(address, Method::POST, &path::of(path::admin::PROMOTE, id), NOTHING).await
+        self.call(address, Method::POST, &path::of(path::admin::PROMOTE, id), NO_BODY).await
     }
 
     /// Takes a member out for good; one that is not there is out already.
@@ -209,7 +209,7 @@ impl AdminClient {
     /// # Errors
     /// As [`AdminClient::add_member`].
     pub async fn remove_member(&self, address: SocketAddr, id: u64) -> Result<MembersChanged, Error> {
-        self.call(address, Method::DELETE, &path::of(path::admin::MEMBER, id), NOTHING)
+        self.call(address, Method::DELETE, &path::of(path::admin::MEMBER, id), NO_BODY)
             .await
     }
 
@@ -228,7 +228,7 @@ impl AdminClient {
     /// # Errors
     /// [`Code::Conflict`] with the reason why not (yet).
     pub async fn release(&self, address: SocketAddr) -> Result<Released, Error> {
-        self.call(address, Method::POST, path::admin::RELEASE, NOTHING).await
+        self.call(address, Method::POST, path::admin::RELEASE, NO_BODY).await
     }
 
     /// Hands leadership to another voter; nothing to do on a follower.
@@ -236,8 +236,8 @@ impl AdminClient {
     /// # Errors
     /// [`Code::Conflict`] when no other voter can take it.
     pub async fn transfer_leadership(&self, address: SocketAddr) -> Result<(), Error> {
-        let done = self.call::<IgnoredAny>(address, Method::POST, path::admin::TRANSFER, NOTHING);
-        done.await.map(drop)
+        let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::TRANSFER, NO_BODY);
+        result.await.map(drop)
     }
 
     /// The same, to one of these voters. A member of an earlier version chooses among all voters.
@@ -247,7 +247,7 @@ impl AdminClient {
     pub async fn transfer_leadership_to(&self, address: SocketAddr, voters: &[u64]) -> Result<(), Error> {
         let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
         let path = format!("{}?to={}", path::admin::TRANSFER, voters.join(","));
-        self.call::<IgnoredAny>(address, Method::POST, &path, NOTHING).await.map(drop)
+        self.call::<IgnoredAny>(address, Method::POST, &path, NO_BODY).await.map(drop)
     }
 
     /// Takes the member out of service, or back into it.
@@ -265,7 +265,7 @@ impl AdminClient {
     /// # Errors
     /// [`Error`]
     pub async fn tenants(&self, address: SocketAddr) -> Result<Vec<TenantStatus>, Error> {
-        self.call(address, Method::GET, path::admin::TENANTS, NOTHING).await
+        self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
     }
 
     /// One tenant; none when the name is free.
@@ -273,7 +273,7 @@ impl AdminClient {
     /// # Errors
     /// [`Error`]
     pub async fn tenant(&self, address: SocketAddr, name: &str) -> Result<Option<TenantStatus>, Error> {
-        match self.call(address, Method::GET, &path::of(path::admin::TENANT, name), NOTHING).await {
+        match self.call(address, Method::GET, &path::of(path::admin::TENANT, name), NO_BODY).await {
             Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
             other => other.map(Some),
         }
@@ -328,7 +328,7 @@ impl AdminClient {
             DeleteMode::Delete => "delete",
         };
         let path = format!("{}?mode={mode}&uid={uid}", path::of(path::admin::TENANT, name));
-        self.call::<IgnoredAny>(address, Method::DELETE, &path, NOTHING).await.map(drop)
+        self.call::<IgnoredAny>(address, Method::DELETE, &path, NO_BODY).await.map(drop)
     }
 
     /// The settings in force.
@@ -336,7 +336,7 @@ impl AdminClient {
     /// # Errors
     /// [`Error`]
     pub async fn settings(&self, address: SocketAddr) -> Result<SettingsStatus, Error> {
-        self.call(address, Method::GET, path::admin::SETTINGS, NOTHING).await
+        self.call(address, Method::GET, path::admin::SETTINGS, NO_BODY).await
     }
 
     /// Replaces the settings of the shard, on a member of any release.
@@ -357,14 +357,14 @@ impl AdminClient {
         body: Option<&impl Serialize>,
     ) -> Result<T, Error> {
         let transport = |source| Error::Transport { address, source };
-        let (mut request, mut limit) = (
+        let (mut request, mut timeout) = (
             Request::builder().method(&method).uri(path).header(HOST, address.to_string()),
             TIMEOUT,
         );
         if let Some(fence) = &self.fence {
             request = request.header(EPOCH_HEADER, fence.epoch());
             if !method.is_safe() {
-                limit = limit.min(fence.time_to_write().ok_or(Error::Fenced)?);
+                timeout = timeout.min(fence.time_to_write().ok_or(Error::Fenced)?);
             }
         }
         if let Some(shard) = self.shard {
@@ -376,14 +376,14 @@ impl AdminClient {
             json = serde_json::to_vec(body).map_err(|error| transport(error.into()))?;
         }
         let request = request.body(json.into()).map_err(|error| transport(error.into()))?;
-        let response = self.connections.send(address, request, limit).await.map_err(transport)?;
+        let response = self.connections.send(address, request, timeout).await.map_err(transport)?;
         let status = response.status();
-        let highest = response
+        let highest_epoch = response
             .headers()
             .get(EPOCH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
-        if let Some((fence, highest)) = self.fence.as_ref().zip(highest) {
-            fence.observe(highest);
+        if let Some((fence, highest_epoch)) = self.fence.as_ref().zip(highest_epoch) {
+            fence.observe(highest_epoch);
         }
         let body = response.into_body();
         let unexpected = |_| Error::Unexpected {

@@ -45,7 +45,7 @@ pub struct Image {
 
 impl Image {
     /// Whether it says which version is to run, by tag or by digest.
-    pub fn names_version(&self) -> bool {
+    pub fn has_version(&self) -> bool {
         self.tag.is_some() || self.digest.is_some()
     }
 }
@@ -62,7 +62,7 @@ pub(super) fn repository_rules() -> Rules {
     );
     let message = "image.repository must be a repository alone, in lower case and without a scheme, such as registry.example.com/team/kvfleet-node: \
                    a tag goes into image.tag, and a digest into image.digest";
-    rules::at("repository", rules::ratcheted(&rule, message))
+    rules::at_field("repository", rules::ratcheted(&rule, message))
 }
 
 /// When a node fetches an image.

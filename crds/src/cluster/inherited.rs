@@ -43,7 +43,7 @@ pub(super) fn label_rules(field: &str) -> Rules {
         "self.all(key, self[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'))",
         &format!("{field} has a malformed value: write letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit"),
     );
-    [well_formed(field), values, unreserved].concat()
+    [key_rules(field), values, unreserved].concat()
 }
 
 fn annotation_rules() -> Rules {
@@ -51,11 +51,11 @@ fn annotation_rules() -> Rules {
         "self.all(key, !key.matches('^(kvfleet[.]dev|(pv|volume|volume[.]beta)[.]kubernetes[.]io)/'))",
         "inheritedMetadata.annotations may not set the annotations of kvfleet.dev/ or of Kubernetes' volumes: choose another prefix",
     );
-    [well_formed("inheritedMetadata.annotations"), unreserved].concat()
+    [key_rules("inheritedMetadata.annotations"), unreserved].concat()
 }
 
 /// With one malformed key the API server would refuse every object of the cluster.
-fn well_formed(field: &str) -> Rules {
+fn key_rules(field: &str) -> Rules {
     rules::rule(
         "self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))",
         &format!("{field} has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`"),

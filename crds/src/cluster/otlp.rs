@@ -8,7 +8,7 @@ use crate::rules::{self, Rules};
 /// The OpenTelemetry collector that members export to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::at("caSecretName", rules::rule(
+#[schemars(extend("x-kubernetes-validations" = rules::at_field("caSecretName", rules::rule(
     "self.endpoint.startsWith('https:') == has(self.caSecretName)",
     "otlp.caSecretName is required with an https endpoint, because the image trusts no authority, and has no meaning with http",
 ))))]

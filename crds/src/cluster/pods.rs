@@ -16,29 +16,29 @@ use crate::rules::{self, Rules};
 pub struct Resources {
     /// What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit, or without one 20m and 64Mi.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "amounts", extend("x-kubernetes-validations" = amount_rules("requests")))]
+    #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("requests")))]
     pub requests: BTreeMap<String, Quantity>,
 
     /// What a member may use at most, such as `memory: 1Gi`. Default: no bound.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "amounts", extend("x-kubernetes-validations" = amount_rules("limits")))]
+    #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("limits")))]
     pub limits: BTreeMap<String, Quantity>,
 }
 
 impl Resources {
     /// The same, as a container takes it; none where nothing is asked for.
     pub fn to_requirements(&self) -> Option<ResourceRequirements> {
-        let stated = |amounts: &BTreeMap<String, Quantity>| (!amounts.is_empty()).then(|| amounts.clone());
+        let non_empty = |amounts: &BTreeMap<String, Quantity>| (!amounts.is_empty()).then(|| amounts.clone());
         (*self != Self::default()).then(|| ResourceRequirements {
             claims: None,
-            requests: stated(&self.requests),
-            limits: stated(&self.limits),
+            requests: non_empty(&self.requests),
+            limits: non_empty(&self.limits),
         })
     }
 }
 
 /// Amounts by resource name, as Kubernetes quantities.
-fn amounts(_: &mut SchemaGenerator) -> Schema {
+fn amounts_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 16,
@@ -58,21 +58,21 @@ fn amount_rules(part: &str) -> Rules {
         "self.all(name, type(self[name]) == int || isQuantity(self[name]))",
         &format!("resources.{part} must hold quantities: write memory as 512Mi or 1Gi (not 1GB), and cpu as 500m or 2"),
     );
-    let known = rules::ratcheted(
+    let known_names = rules::ratcheted(
         "self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/'))",
         &format!("resources.{part} names an unknown resource: write cpu, memory or ephemeral-storage; the volume's size is storage.size"),
     );
-    let entry = |name: &str, holds: &str, message: &str| {
+    let entry = |name: &str, condition: &str, message: &str| {
         let amount = format!("string(self['{name}'])");
-        let rule = format!("!isQuantity({amount}) || [quantity({amount})].all(amount, {holds})");
+        let rule = format!("!isQuantity({amount}) || [quantity({amount})].all(amount, {condition})");
         rules::ratcheted_entry(name, &rule, &format!("resources.{part}.{name} {message}"))
     };
-    let least = format!("{}Mi", if part == "limits" { MIN_LIMIT_MIB } else { 1 });
+    let min = format!("{}Mi", if part == "limits" { MIN_LIMIT_MIB } else { 1 });
     let bytes = |name| {
         entry(
             name,
-            &format!("amount.compareTo(quantity('{least}')) >= 0 || amount.compareTo(quantity('0')) == 0"),
-            &format!("must be at least {least}: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes"),
+            &format!("amount.compareTo(quantity('{min}')) >= 0 || amount.compareTo(quantity('0')) == 0"),
+            &format!("must be at least {min}: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes"),
         )
     };
     let cpu = entry(
@@ -80,7 +80,7 @@ fn amount_rules(part: &str) -> Rules {
         &format!("amount.compareTo(quantity('0')) >= 0 && amount.compareTo(quantity('{MAX_CORES}')) <= 0"),
         &format!("must be from 0 to {MAX_CORES} cores: write 500m for half a core, because 500M means 500 million cores"),
     );
-    [well_formed, known, bytes("memory"), bytes("ephemeral-storage"), cpu].concat()
+    [well_formed, known_names, bytes("memory"), bytes("ephemeral-storage"), cpu].concat()
 }
 
 /// Kubernetes refuses a pod that requests more than its limit.
@@ -108,11 +108,11 @@ pub enum Spread {
 }
 
 /// Longer than a member takes to hand over, to drain its requests and to close its stores.
-pub(super) fn grace_seconds() -> i64 {
+pub(super) fn default_grace_seconds() -> i64 {
     45
 }
 
-pub(super) fn non_root(field: &str) -> Rules {
+pub(super) fn non_root_rules(field: &str) -> Rules {
     rules::rule(
         "(!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) || self.runAsUser > 0)",
         &format!("{field} may not run members as root: give a runAsUser above 0 or none, and leave runAsNonRoot out"),
@@ -126,5 +126,5 @@ pub(super) fn container_rules() -> Rules {
         "containerSecurityContext may not give members a privilege, and they need none: leave out privileged, \
          allowPrivilegeEscalation and capabilities.add",
     );
-    [non_root("containerSecurityContext"), unprivileged].concat()
+    [non_root_rules("containerSecurityContext"), unprivileged].concat()
 }

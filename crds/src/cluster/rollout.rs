@@ -81,11 +81,11 @@ pub struct Rollout {
 
     /// The member that is being restarted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restarting: Option<Restarting>,
+    pub restarting: Option<RestartStatus>,
 
     /// Why the rollout has stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stuck: Option<Stuck>,
+    pub stuck: Option<StuckStatus>,
 
     /// The last four images that all members ran, oldest first. One that cannot read the data any more is not
     /// rolled out.
@@ -110,7 +110,7 @@ pub struct Template {
 /// A restart of one member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Restarting {
+pub struct RestartStatus {
     /// The pod's name.
     pub pod: String,
     /// The uid of the pod that is evicted. Absent once that pod is gone.
@@ -125,7 +125,7 @@ pub struct Restarting {
 /// A rollout that has stopped.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Stuck {
+pub struct StuckStatus {
     /// The generation of the spec that failed. Any later one is tried again.
     pub generation: i64,
     /// The hash of the template that failed.

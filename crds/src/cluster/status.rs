@@ -140,7 +140,7 @@ pub struct ShardStatus {
 
 impl ShardStatus {
     /// A shard of which nothing is known but how far its group has come.
-    pub fn of(index: u32, formation: Formation) -> Self {
+    pub fn new(index: u32, formation: Formation) -> Self {
         ShardStatus {
             index,
             formation,

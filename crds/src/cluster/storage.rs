@@ -54,24 +54,25 @@ impl Storage {
 }
 
 fn storage_rules() -> Rules {
-    let only_volumes =
-        |field: &str, rule: &str, message: &str| rules::at(field, rules::rule(&format!("self.engine != 'memory' || {rule}"), message));
+    let memory_rule = |field: &str, rule: &str, message: &str| {
+        rules::at_field(field, rules::rule(&format!("self.engine != 'memory' || {rule}"), message))
+    };
     [
-        rules::fixed(
+        rules::immutable(
             "storageClassName",
             "storage.storageClassName may not change, appear or disappear: volumes cannot move to another class, so create another cluster",
         ),
-        only_volumes(
+        memory_rule(
             "storageClassName",
             "!has(self.storageClassName)",
             "storage.storageClassName has no meaning with storage.engine memory, which uses no volumes: leave it out",
         ),
-        only_volumes(
+        memory_rule(
             "retention",
             "self.retention.whenDeleted != 'Delete'",
             "storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out",
         ),
-        only_volumes(
+        memory_rule(
             "size",
             &format!(
                 "!{} || quantity(string(self.size)).compareTo(quantity('1Gi')) >= 0",
@@ -79,17 +80,17 @@ fn storage_rules() -> Rules {
             ),
             "storage.size must be at least 1Gi with storage.engine memory: the log, the journal and the reserve take about 300Mi of it",
         ),
-        only_volumes(
+        memory_rule(
             "size",
             "quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) <= 0",
             "storage.size may not grow with storage.engine memory: set it back, or create another cluster of the size you want",
         ),
-        only_volumes(
+        memory_rule(
             "autoGrow",
             "!has(self.autoGrow)",
             "storage.autoGrow has no meaning with storage.engine memory, which uses no volumes: leave it out",
         ),
-        rules::at(
+        rules::at_field(
             "autoGrow.max",
             rules::rule(
                 &format!(
@@ -105,7 +106,7 @@ fn storage_rules() -> Rules {
 }
 
 /// A rule of the whole object, because it reads status: a size that the volumes never reached can be taken back.
-pub(super) fn no_shrinking() -> Rules {
+pub(super) fn no_shrink_rule() -> Rules {
     let at_least = |other: &str| format!("quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.{other}))) >= 0");
     let rule = format!(
         "!{} || {} || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && {})",
@@ -114,7 +115,7 @@ pub(super) fn no_shrinking() -> Rules {
         at_least("status.volumeSize")
     );
     let message = "storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more";
-    rules::at("spec.storage.size", rules::transition(&rule, message))
+    rules::at_field("spec.storage.size", rules::transition(&rule, message))
 }
 
 /// When and how far volumes are expanded without an edit.

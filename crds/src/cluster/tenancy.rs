@@ -75,5 +75,5 @@ fn selector_rules() -> rules::Rules {
             "tenancy.allowedNamespaces.selector.matchExpressions: use the operator In or NotIn with values, Exists or DoesNotExist without",
         ),
     ];
-    rules::at("selector", all.concat())
+    rules::at_field("selector", all.concat())
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use clap::Parser;
 use kvfleet_e2e::{
     manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{Credentials, Probe},
     wait,
 };
@@ -38,7 +38,7 @@ fn main() -> Result<()> {
     println!(
         "| the primary's … | runs | largest gap between acknowledged writes: median | worst | acknowledged writes lost |\n|---|---|---|---|---|"
     );
-    for (what, killed) in [("pod is deleted", false), ("process is killed", true)] {
+    for (scenario, killed) in [("pod is deleted", false), ("process is killed", true)] {
         let mut gaps = Vec::new();
         let mut lost = 0;
         for run in 0..arguments.runs {
@@ -53,9 +53,9 @@ fn main() -> Result<()> {
             let report = load.report()?;
             gaps.push(report.largest_gap_ms);
             lost += report.lost.len();
-            eprintln!("{what} {run}: {report:?}");
+            eprintln!("{scenario} {run}: {report:?}");
             // The next run begins with three members that are ready.
-            wait::until_true("the member is back", PATIENCE, || {
+            wait::until_true("the member is back", TIMEOUT, || {
                 let back = killed || namespace.pod_field(&old, ".metadata.uid")? != uid;
                 let ready = namespace.pod_field(&old, ".status.containerStatuses[0].ready")? == "true";
                 Ok(back && ready && namespace.condition("kvcluster/bench", "Ready", "True")?)
@@ -64,7 +64,7 @@ fn main() -> Result<()> {
         gaps.sort_by(f64::total_cmp);
         let median = gaps.get(gaps.len() / 2).context("no runs")?;
         let worst = gaps.last().context("no runs")?;
-        println!("| {what} | {} | {median:.0} ms | {worst:.0} ms | {lost} |", gaps.len());
+        println!("| {scenario} | {} | {median:.0} ms | {worst:.0} ms | {lost} |", gaps.len());
     }
     Ok(())
 }

@@ -88,14 +88,14 @@ async fn main() -> Result<()> {
                 (None, Some(file)) => std::fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?,
                 (None, None) => anyhow::bail!("--token, KVPROBE_TOKEN or --token-file is required"),
             };
-            let report = load::run(&endpoint, &token, &prefix, workers, end(seconds), || println!("started")).await?;
+            let report = load::run(&endpoint, &token, &prefix, workers, wait_for_end(seconds), || println!("started")).await?;
             println!("{}", serde_json::to_string(&report)?);
         }
     }
     Ok(())
 }
 
-async fn end(seconds: u64) {
+async fn wait_for_end(seconds: u64) {
     match seconds {
         0 => drop(tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink())).await),
         _ => tokio::time::sleep(Duration::from_secs(seconds)).await,
@@ -117,12 +117,12 @@ async fn http(method: &str, url: &str, headers: &[String], body: Option<String>,
     let body = body_size.map(|size| vec![b'x'; size]).or(body.map(String::into_bytes));
     let request = request.body(body.unwrap_or_default()).build()?;
     // A Service takes a second or two to reach the node's proxy. What was never connected was never asked, so it may be asked again.
-    let patience = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + Duration::from_secs(20);
     let response = loop {
-        let again = request.try_clone().context("the request cannot be repeated")?;
-        match client.execute(again).await {
-            Err(error) if error.is_connect() && Instant::now() < patience => tokio::time::sleep(Duration::from_millis(100)).await,
-            answered => break answered?,
+        let attempt = request.try_clone().context("the request cannot be repeated")?;
+        match client.execute(attempt).await {
+            Err(error) if error.is_connect() && Instant::now() < deadline => tokio::time::sleep(Duration::from_millis(100)).await,
+            result => break result?,
         }
     };
     let status = response.status().as_u16();

@@ -35,7 +35,9 @@ struct Arguments {
 fn main() -> Result<()> {
     let Arguments { formations, runs, workers } = Arguments::parse();
     let namespace = Namespace::new("bench")?;
-    let mut times = (0..formations).map(|number| form(&namespace, number)).collect::<Result<Vec<_>>>()?;
+    let mut times = (0..formations)
+        .map(|number| time_formation(&namespace, number))
+        .collect::<Result<Vec<_>>>()?;
     times.sort();
     let ready = *times.get(times.len() / 2).context("no formations")?;
     println!("KvCluster of 3 Ready after a median of {ready:.1?} (bar: 8 s): {times:.1?}");
@@ -57,7 +59,7 @@ fn main() -> Result<()> {
         ensure!(pods.lines().count() == 3, "Ready, and only these were restarted: {pods}");
         let report = load.report()?;
         eprintln!("run {run}: {report:?}");
-        report.assert_sound();
+        report.assert_consistent();
         gaps.push(report.largest_gap_ms);
         requests += report.acknowledged + report.failed;
         failed += report.failed;
@@ -76,11 +78,11 @@ fn main() -> Result<()> {
 }
 
 /// From before `kubectl apply` until `kubectl wait` ends: a watch, because polling would take the processor from what is measured.
-fn form(namespace: &Namespace, number: u32) -> Result<Duration> {
-    let (name, begun) = (format!("new{number}"), Instant::now());
+fn time_formation(namespace: &Namespace, number: u32) -> Result<Duration> {
+    let (name, start) = (format!("new{number}"), Instant::now());
     namespace.apply(&manifest::cluster(&name, 3))?;
     namespace.kubectl(&["wait", "kvcluster", &name, "--for=condition=Ready", "--timeout=120s"])?;
-    let took = begun.elapsed();
+    let took = start.elapsed();
     namespace.kubectl(&["delete", "kvcluster", &name, "--cascade=foreground", "--timeout=120s"])?;
     Ok(took)
 }

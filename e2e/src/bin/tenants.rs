@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use kvfleet_e2e::{
     kubectl, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 
@@ -20,14 +20,14 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 #[derive(Parser)]
 struct Arguments {
-    bars: Vec<Bar>,
+    bars: Vec<Benchmark>,
     /// The share of the full numbers of objects and edits, for a trial.
     #[arg(long, default_value_t = 100)]
     percent: usize,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Bar {
+enum Benchmark {
     Thousand,
     Edits,
     /// 25 namespaces, with the operator.
@@ -38,17 +38,17 @@ enum Bar {
 
 fn main() -> Result<()> {
     let Arguments { bars, percent } = Arguments::parse();
-    let share = |full: usize| (full * percent).div_ceil(100);
-    for bar in bars {
-        match bar {
-            Bar::Thousand => thousand(share(1_000))?,
-            Bar::Edits => edits(share(200), share(100))?,
-            Bar::Namespaces => delete(&fill(share(25))?)?,
-            Bar::Uninstalled => {
-                let namespaces = fill(share(25))?;
-                chart("uninstall")?;
-                let deleted = delete(&namespaces);
-                chart("install")?;
+    let scale = |full: usize| (full * percent).div_ceil(100);
+    for benchmark in bars {
+        match benchmark {
+            Benchmark::Thousand => create_tenants(scale(1_000))?,
+            Benchmark::Edits => edits(scale(200), scale(100))?,
+            Benchmark::Namespaces => delete_namespaces(&create_namespaces(scale(25))?)?,
+            Benchmark::Uninstalled => {
+                let namespaces = create_namespaces(scale(25))?;
+                run_make("uninstall")?;
+                let deleted = delete_namespaces(&namespaces);
+                run_make("install")?;
                 deleted?;
             }
         }
@@ -57,15 +57,15 @@ fn main() -> Result<()> {
 }
 
 /// Through several kubectl processes, because each limits its own rate.
-fn apply_tenants(namespace: &Namespace, count: usize, more: &str) -> Result<()> {
+fn apply_tenants(namespace: &Namespace, count: usize, extra: &str) -> Result<()> {
     let all: Vec<String> = (0..count)
-        .map(|number| manifest::tenant(&format!("t{number}"), "prod", more))
+        .map(|number| manifest::tenant(&format!("t{number}"), "prod", extra))
         .collect();
     let arguments = ["-n", &namespace.name, "apply", "--server-side", "-f", "-"];
-    side_by_side(all.chunks(250), |part| kubectl::run_with_input(&arguments, &part.join("---\n")))
+    in_parallel(all.chunks(250), |part| kubectl::run_with_input(&arguments, &part.join("---\n")))
 }
 
-fn side_by_side<T: Send>(parts: impl Iterator<Item = T>, work: impl Fn(T) -> Result<String> + Sync) -> Result<()> {
+fn in_parallel<T: Send>(parts: impl Iterator<Item = T>, work: impl Fn(T) -> Result<String> + Sync) -> Result<()> {
     thread::scope(|scope| {
         let threads: Vec<_> = parts.map(|part| scope.spawn(|| work(part))).collect();
         threads
@@ -75,7 +75,7 @@ fn side_by_side<T: Send>(parts: impl Iterator<Item = T>, work: impl Fn(T) -> Res
 }
 
 fn await_tenants(namespace: &Namespace, count: usize, reason: &str) -> Result<Duration> {
-    wait::until_true(&format!("{count} Tenants say {reason}"), PATIENCE, || {
+    wait::until_true(&format!("{count} Tenants say {reason}"), TIMEOUT, || {
         let table = namespace.kubectl(&["get", "tenants", "--no-headers", "-o", "wide"])?;
         let all = table.split_whitespace().filter(|word| *word == reason).count() == count;
         if !all {
@@ -86,20 +86,20 @@ fn await_tenants(namespace: &Namespace, count: usize, reason: &str) -> Result<Du
     })
 }
 
-fn cluster(purpose: &str) -> Result<Namespace> {
+fn create_cluster(purpose: &str) -> Result<Namespace> {
     let namespace = Namespace::new(purpose)?;
     namespace.apply(&manifest::cluster("prod", 3))?;
     namespace.ready("kvcluster/prod")?;
     Ok(namespace)
 }
 
-fn thousand(count: usize) -> Result<()> {
-    let namespace = cluster("thousand")?;
-    let begun = Instant::now();
+fn create_tenants(count: usize) -> Result<()> {
+    let namespace = create_cluster("thousand")?;
+    let start = Instant::now();
     apply_tenants(&namespace, count, "")?;
-    let applied = begun.elapsed();
+    let applied = start.elapsed();
     await_tenants(&namespace, count, "Ready")?;
-    let took = begun.elapsed();
+    let took = start.elapsed();
     println!("{count} Tenants Ready {took:.1?} after the first was applied (applying took {applied:.1?}); bar: 60 s");
     ensure!(took <= MINUTE, "above the bar");
     // So that their deletion is not a part of the next figure.
@@ -108,8 +108,8 @@ fn thousand(count: usize) -> Result<()> {
 
 /// From before kubectl starts until Ready is read for the new generation, which says that every member enforces it.
 fn edits(waiting: usize, count: usize) -> Result<()> {
-    let (lost, healthy) = (cluster("lost")?, Namespace::new("edits")?);
-    let (probe, acme) = probe::store(&healthy, "prod", 3, "")?;
+    let (lost, healthy) = (create_cluster("lost")?, Namespace::new("edits")?);
+    let (probe, acme) = probe::deploy(&healthy, "prod", 3, "")?;
     apply_tenants(&lost, waiting, "")?;
     await_tenants(&lost, waiting, "Ready")?;
     // The quota keeps the pods from coming back. The edits begin while the operator finds that out.
@@ -122,10 +122,10 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
     thread::scope(|scope| {
         let others = scope.spawn(|| apply_tenants(&lost, waiting, "  quota: {keys: 7}"));
         for keys in 1..=count {
-            let begun = Instant::now();
+            let start = Instant::now();
             healthy.patch("tenant/acme", &format!(r#"{{"spec":{{"quota":{{"keys":{keys}}}}}}}"#))?;
             healthy.ready("tenant/acme")?;
-            times.push(begun.elapsed());
+            times.push(start.elapsed());
             let member = acme.at_pod(&healthy, &format!("prod-s0-{}", keys % 3))?;
             let usage = probe.tenant(&member, "GET", "usage", &[])?.json()?;
             ensure!(
@@ -145,7 +145,7 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
 }
 
 /// Each namespace has a cluster, a Tenant of either deletion policy, and a Tenant of the next namespace's cluster.
-fn fill(count: usize) -> Result<Vec<Namespace>> {
+fn create_namespaces(count: usize) -> Result<Vec<Namespace>> {
     let namespaces = (0..count).map(|_| Namespace::new("doomed")).collect::<Result<Vec<_>>>()?;
     for (namespace, next) in namespaces.iter().zip(namespaces.iter().cycle().skip(1)) {
         let small = "  tenancy: {allowedNamespaces: {from: All}}\n  resources: {requests: {cpu: 10m}}";
@@ -153,7 +153,7 @@ fn fill(count: usize) -> Result<Vec<Namespace>> {
             manifest::cluster_with("prod", 1, small),
             manifest::tenant("retained", "prod", ""),
             manifest::tenant("deleted", "prod", "  deletionPolicy: Delete"),
-            manifest::guest("guest", &next.name, "prod", "  deletionPolicy: Delete"),
+            manifest::remote_tenant("guest", &next.name, "prod", "  deletionPolicy: Delete"),
         ];
         namespace.apply(&objects.join("---\n"))?;
     }
@@ -163,16 +163,16 @@ fn fill(count: usize) -> Result<Vec<Namespace>> {
     Ok(namespaces)
 }
 
-fn delete(namespaces: &[Namespace]) -> Result<()> {
-    let begun = Instant::now();
-    let firsts = [
+fn delete_namespaces(namespaces: &[Namespace]) -> Result<()> {
+    let start = Instant::now();
+    let deleted_first = [
         None,
         Some("kvclusters"),
         Some("tenants"),
         Some("rolebindings,secrets"),
         Some("statefulsets,pods"),
     ];
-    side_by_side(namespaces.iter().zip(firsts.iter().cycle()), |(namespace, first)| {
+    in_parallel(namespaces.iter().zip(deleted_first.iter().cycle()), |(namespace, first)| {
         if let Some(kinds) = first {
             namespace.kubectl(&["delete", kinds, "--all", "--wait=false"])?;
         }
@@ -181,13 +181,13 @@ fn delete(namespaces: &[Namespace]) -> Result<()> {
     let mut arguments = vec!["delete", "namespace", "--ignore-not-found", "--timeout=120s"];
     arguments.extend(namespaces.iter().map(|namespace| namespace.name.as_str()));
     kubectl::run(&arguments)?;
-    let took = begun.elapsed();
+    let took = start.elapsed();
     println!("{} namespaces gone after {took:.1?}; bar: 60 s", namespaces.len());
     ensure!(took <= MINUTE, "above the bar");
     Ok(())
 }
 
-fn chart(target: &str) -> Result<()> {
+fn run_make(target: &str) -> Result<()> {
     let status = Command::new("make")
         .args(["--no-print-directory", target])
         .env("KUBECONFIG", kubectl::kubeconfig()?)

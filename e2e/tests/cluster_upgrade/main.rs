@@ -14,10 +14,10 @@ use kvfleet_e2e::chart;
 fn a_release_is_upgraded() -> Result<()> {
     let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `make test-upgrade-cluster`")?;
     // Dropped last: a namespace that fails prints the log of the operator that failed.
-    let _restore = chart::Restore;
+    let _restore = chart::RestoreGuard;
     steps::install(&release)?;
     match release.as_str() {
-        stop_all::RELEASE => stop_all::members_are_managed_and_then_migrated(),
-        _ => rolling::operator_first_members_first_and_back(&release),
+        stop_all::RELEASE => stop_all::upgrade_with_full_stop(),
+        _ => rolling::upgrade_and_roll_back(&release),
     }
 }

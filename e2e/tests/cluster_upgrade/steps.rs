@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kvfleet_e2e::{
     chart,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::Credentials,
     wait,
 };
@@ -23,18 +23,18 @@ pub fn install(release: &str) -> Result<()> {
     let options = ["--install", "--create-namespace", "--reset-values", "--force-conflicts"];
     chart::helm(&[&["upgrade", "kvfleet", &path, &tags][..], &options].concat())?;
     std::fs::remove_dir_all(source)?;
-    chart::settled()
+    chart::await_rollout()
 }
 
 /// Each member's pod, and how often its process was started again.
-pub fn processes(namespace: &Namespace) -> Result<[String; 2]> {
+pub fn pod_restarts(namespace: &Namespace) -> Result<[String; 2]> {
     let field = |field| namespace.field_of_pods(MEMBERS, field);
     Ok([field(".metadata.uid")?, field(".status.containerStatuses[0].restartCount")?])
 }
 
 /// Changes the operator. The new one obeys an edit of each kind, and has then restarted no member and changed no token.
 pub fn change_operator(namespaces: &[&Namespace], round: u32, change: impl FnOnce() -> Result<()>) -> Result<()> {
-    let state = |namespace: &Namespace| anyhow::Ok((processes(namespace)?, Credentials::of(namespace, "acme")?.token));
+    let state = |namespace: &Namespace| anyhow::Ok((pod_restarts(namespace)?, Credentials::of(namespace, "acme")?.token));
     let before: Vec<_> = namespaces.iter().map(|namespace| state(namespace)).collect();
     change()?;
     for (namespace, before) in namespaces.iter().zip(before) {
@@ -52,15 +52,15 @@ pub fn set_tag(namespace: &Namespace, tag: &str) -> Result<()> {
     namespace.patch(CLUSTER, &json!({"spec": {"image": {"tag": tag}}}).to_string())
 }
 
-pub fn run_image(namespace: &Namespace, replicas: usize, tag: &str) -> Result<bool> {
+pub fn all_run_image(namespace: &Namespace, replicas: usize, tag: &str) -> Result<bool> {
     let images = vec![format!("localhost/kvfleet-node:{tag}"); replicas].join(" ");
     Ok(namespace.field_of_pods(MEMBERS, ".spec.containers[0].image")? == images)
 }
 
 /// Waits until all members run the image and the cluster is Ready.
-pub fn runs(namespace: &Namespace, replicas: usize, tag: &str) -> Result<()> {
-    wait::until_true(&format!("{} runs {tag} and is Ready", namespace.name), PATIENCE * 2, || {
-        Ok(run_image(namespace, replicas, tag)? && namespace.condition(CLUSTER, "Ready", "True")?)
+pub fn await_image(namespace: &Namespace, replicas: usize, tag: &str) -> Result<()> {
+    wait::until_true(&format!("{} runs {tag} and is Ready", namespace.name), TIMEOUT * 2, || {
+        Ok(all_run_image(namespace, replicas, tag)? && namespace.condition(CLUSTER, "Ready", "True")?)
     })
     .map(drop)
 }

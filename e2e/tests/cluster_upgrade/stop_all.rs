@@ -5,12 +5,12 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use kvfleet_e2e::{
     chart, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{Credentials, Probe},
     wait,
 };
 
-use crate::steps::{CLUSTER, MEMBERS, change_operator, processes, run_image, runs, set_tag};
+use crate::steps::{CLUSTER, MEMBERS, all_run_image, await_image, change_operator, pod_restarts, set_tag};
 
 pub const RELEASE: &str = "0.1.0";
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
@@ -41,23 +41,23 @@ impl<'a> Application<'a> {
             let key = format!("{prefix}-{number}");
             let value = key.repeat(1 + 60 * number);
             // A Service may lag behind the readiness of its pods.
-            let (etag, _) = wait::until(&format!("{key} is written"), PATIENCE, || {
-                let answer = self.probe.key(&self.credentials, "PUT", &key, &["--body", &value])?;
-                ensure!(matches!(answer.status, 201 | 204), "{answer:?}");
-                Ok(answer.headers.get("etag").cloned())
+            let (etag, _) = wait::until(&format!("{key} is written"), TIMEOUT, || {
+                let response = self.probe.key(&self.credentials, "PUT", &key, &["--body", &value])?;
+                ensure!(matches!(response.status, 201 | 204), "{response:?}");
+                Ok(response.headers.get("etag").cloned())
             })?;
             self.records.push((key, value, etag));
         }
         Ok(())
     }
 
-    fn assert_all_are_read(&self) -> Result<()> {
+    fn assert_all_readable(&self) -> Result<()> {
         for (key, value, etag) in &self.records {
-            let (answer, _) = wait::until(&format!("{key} is read"), PATIENCE, || {
-                Ok(Some(self.probe.key(&self.credentials, "GET", key, &[])?).filter(|answer| answer.status != 503))
+            let (response, _) = wait::until(&format!("{key} is read"), TIMEOUT, || {
+                Ok(Some(self.probe.key(&self.credentials, "GET", key, &[])?).filter(|response| response.status != 503))
             })?;
             assert_eq!(
-                (answer.status, &answer.body, answer.headers.get("etag")),
+                (response.status, &response.body, response.headers.get("etag")),
                 (200, value, Some(etag)),
                 "{key}"
             );
@@ -66,76 +66,76 @@ impl<'a> Application<'a> {
     }
 }
 
-pub fn members_are_managed_and_then_migrated() -> Result<()> {
-    let begun = Instant::now();
-    let done = |what: &str| println!("{:>4} s: {what}", begun.elapsed().as_secs());
+pub fn upgrade_with_full_stop() -> Result<()> {
+    let start = Instant::now();
+    let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
     let (three, single) = (Namespace::new("stop-all")?, Namespace::new("single")?);
     for (namespace, replicas) in [(&three, 3), (&single, 1)] {
         namespace.apply(&manifest::cluster("store", replicas))?;
         namespace.apply(TENANT)?;
     }
-    runs(&three, 3, RELEASE)?;
-    runs(&single, 1, RELEASE)?;
-    let (mut of_three, mut of_single) = (Application::start(&three)?, Application::start(&single)?);
-    of_three.write("released")?;
-    of_single.write("released")?;
+    await_image(&three, 3, RELEASE)?;
+    await_image(&single, 1, RELEASE)?;
+    let (mut three_app, mut single_app) = (Application::start(&three)?, Application::start(&single)?);
+    three_app.write("released")?;
+    single_app.write("released")?;
     let voters = three.voters("store")?;
-    done("the release serves");
+    log_step("the release serves");
 
     change_operator(&[&three, &single], 1, || {
         let tags = "--set=image.tag=dev,node.image.tag=dev";
         chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
-        chart::settled()
+        chart::await_rollout()
     })?;
-    done("the new operator obeys edits, and has restarted no member");
+    log_step("the new operator obeys edits, and has restarted no member");
 
-    let before = processes(&three)?;
+    let before = pod_restarts(&three)?;
     three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
-    runs(&three, 3, RELEASE)?;
-    assert!(processes(&three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
-    of_three.write("managed")?;
-    done("the members are restarted on their own image");
+    await_image(&three, 3, RELEASE)?;
+    assert!(pod_restarts(&three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
+    three_app.write("managed")?;
+    log_step("the members are restarted on their own image");
 
-    a_new_image_waits(&three)?;
-    of_three.write("held")?;
-    done("the new image is held back");
+    assert_new_image_is_held_back(&three)?;
+    three_app.write("held")?;
+    log_step("the new image is held back");
 
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
     set_tag(&single, "dev")?;
     await_reason(&three, "Progressing", "Hibernated")?;
     assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
-    for (namespace, replicas, application) in [(&three, 3, &mut of_three), (&single, 1, &mut of_single)] {
-        runs(namespace, replicas, "dev")?;
+    for (namespace, replicas, application) in [(&three, 3, &mut three_app), (&single, 1, &mut single_app)] {
+        await_image(namespace, replicas, "dev")?;
         namespace.ready("tenant/acme")?;
         application.write("migrated")?;
-        application.assert_all_are_read()?;
+        application.assert_all_readable()?;
         assert_eq!(Credentials::of(namespace, "acme")?.token, application.credentials.token);
     }
     assert_eq!(three.voters("store")?, voters);
-    done("the members are migrated, and the first token reads every record");
+    log_step("the members are migrated, and the first token reads every record");
     Ok(())
 }
 
 /// Status and an event give the steps, and a deleted pod returns on the release's image.
-fn a_new_image_waits(namespace: &Namespace) -> Result<()> {
-    let before = processes(namespace)?;
+fn assert_new_image_is_held_back(namespace: &Namespace) -> Result<()> {
+    let before = pod_restarts(namespace)?;
     set_tag(namespace, "dev")?;
     await_reason(namespace, "Ready", "StopRequired")?;
-    wait::until_true("an event gives the steps", PATIENCE, || {
+    wait::until_true("an event gives the steps", TIMEOUT, || {
         let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
         Ok(events.contains("spec.maintenance.hibernated"))
     })?;
-    assert_eq!(processes(namespace)?, before);
+    assert_eq!(pod_restarts(namespace)?, before);
     namespace.kubectl(&["delete", "pod", "store-s0-1"])?;
-    wait::until_true("the deleted pod is ready again", PATIENCE, || {
+    wait::until_true("the deleted pod is ready again", TIMEOUT, || {
         Ok(namespace.pod_field("store-s0-1", ".status.containerStatuses[0].ready")? == "true")
     })?;
-    assert!(run_image(namespace, 3, RELEASE)?);
+    assert!(all_run_image(namespace, 3, RELEASE)?);
     Ok(())
 }
 
 fn await_reason(namespace: &Namespace, condition: &str, reason: &str) -> Result<()> {
-    let what = format!("{condition} has the reason {reason}");
-    wait::until_true(&what, PATIENCE, || Ok(namespace.reason(CLUSTER, condition)? == reason)).map(drop)
+    let description = format!("{condition} has the reason {reason}");
+    wait::until_true(&description, TIMEOUT, || Ok(namespace.reason(CLUSTER, condition)? == reason)).map(drop)
 }

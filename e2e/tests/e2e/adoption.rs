@@ -10,7 +10,7 @@ use kvfleet_e2e::{
 #[test]
 fn orphans_are_adopted_and_the_token_keeps_working() -> Result<()> {
     let namespace = Namespace::new("adoption")?;
-    let (probe, acme) = probe::store(&namespace, "adopted", 1, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "adopted", 1, "")?;
     assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "kept"])?.status, 201);
     let pod = namespace.pod_field("adopted-s0-0", ".metadata.uid")?;
 

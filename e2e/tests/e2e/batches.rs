@@ -2,63 +2,63 @@
 
 use anyhow::Result;
 use kvfleet_client::data::{Client, Error, Operation};
-use kvfleet_e2e::{forward::Forward, namespace::Namespace, probe};
+use kvfleet_e2e::{namespace::Namespace, port_forward::PortForward, probe};
 use serde_json::json;
 
 /// Of the values of one batch, and so many of them: what a tenant has unless it is configured.
-const BYTES: usize = 4 << 20;
-const OPERATIONS: usize = 1_000;
+const MAX_BYTES: usize = 4 << 20;
+const MAX_OPS: usize = 1_000;
 /// What `operations` writes into the first values, so that each record can be told from the others.
-const MARK: usize = 4;
+const INDEX_WIDTH: usize = 4;
 
 /// Puts whose values have so many bytes together.
 fn operations(prefix: &str, count: usize, bytes: usize) -> Vec<Operation> {
     let value = |number: usize| {
         let length = bytes / count + usize::from(number < bytes % count);
-        format!("{number:0MARK$}{}", "v".repeat(length - MARK))
+        format!("{number:0INDEX_WIDTH$}{}", "v".repeat(length - INDEX_WIDTH))
     };
     let put = |number| Operation::put(format!("{prefix}/{number:04}"), value(number));
     (0..count).map(put).collect()
 }
 
 #[track_caller]
-fn refused(answer: Result<impl std::fmt::Debug, Error>) {
-    match answer {
+fn assert_too_large(result: Result<impl std::fmt::Debug, Error>) {
+    match result {
         Err(Error::Refused(problem)) => assert_eq!((problem.status, problem.code.as_str()), (413, "batch-too-large")),
-        answer => panic!("{answer:?}"),
+        result => panic!("{result:?}"),
     }
 }
 
 /// Exactly at the limits a batch is written whole, on every member; a byte or an operation more, and nothing is.
 /// covers rows 6, 19
 #[test]
-fn the_largest_batch_is_written_whole_and_a_larger_one_not_at_all() -> Result<()> {
+fn batch_at_the_limit_is_written_and_larger_batch_is_rejected() -> Result<()> {
     let namespace = Namespace::new("batches")?;
-    let (probe, acme) = probe::store(&namespace, "batches", 3, "")?;
-    let forward = Forward::to(&namespace, "batches")?;
-    let outside = acme.at(&forward.address);
+    let (probe, acme) = probe::deploy(&namespace, "batches", 3, "")?;
+    let forward = PortForward::service(&namespace, "batches")?;
+    let outside = acme.with_host(&forward.address);
     let client = Client::new(&outside.endpoint, &outside.token)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        refused(client.batch(&operations("above", OPERATIONS, BYTES + 1)).await);
-        refused(client.batch(&operations("many", OPERATIONS + 1, 8 * OPERATIONS)).await);
+        assert_too_large(client.batch(&operations("above", MAX_OPS, MAX_BYTES + 1)).await);
+        assert_too_large(client.batch(&operations("many", MAX_OPS + 1, 8 * MAX_OPS)).await);
         assert_eq!(client.usage().await?.keys.used, 0, "nothing of a refused batch is written");
-        let done = client.batch(&operations("full", OPERATIONS, BYTES)).await?;
-        assert_eq!(done.updated.len(), OPERATIONS);
+        let response = client.batch(&operations("full", MAX_OPS, MAX_BYTES)).await?;
+        assert_eq!(response.updated.len(), MAX_OPS);
         anyhow::Ok(())
     })?;
     for number in 0..3 {
         let member = acme.at_pod(&namespace, &format!("batches-s0-{number}"))?;
         let usage = probe.tenant(&member, "GET", "usage", &[])?.json()?;
-        let keys = OPERATIONS * "full/0000".len();
+        let keys = MAX_OPS * "full/0000".len();
         assert_eq!(
             (&usage["keys"]["used"], &usage["storage"]["used"]),
-            (&json!(OPERATIONS), &json!(BYTES + keys)),
+            (&json!(MAX_OPS), &json!(MAX_BYTES + keys)),
             "member {number}"
         );
-        let last = probe.key(&member, "GET", &format!("full/{:04}", OPERATIONS - 1), &[])?;
+        let last = probe.key(&member, "GET", &format!("full/{:04}", MAX_OPS - 1), &[])?;
         assert!(
-            last.body.starts_with(&format!("{:0MARK$}v", OPERATIONS - 1)),
+            last.body.starts_with(&format!("{:0INDEX_WIDTH$}v", MAX_OPS - 1)),
             "member {number}: {}",
             last.status
         );

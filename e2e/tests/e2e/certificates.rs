@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 use serde_json::json;
@@ -14,9 +14,9 @@ const CLUSTER: &str = "kvcluster/trusted";
 /// On request, and then because its Secret is lost: no restart, no failed write.
 /// covers row 140
 #[test]
-fn the_authority_is_rotated_under_load() -> Result<()> {
+fn ca_is_rotated_under_load() -> Result<()> {
     let namespace = Namespace::new("trust")?;
-    let (probe, acme) = probe::store(&namespace, "trusted", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "trusted", 3, "")?;
     let containers = || namespace.field_of_pods("app.kubernetes.io/instance=trusted", ".status.containerStatuses[0].containerID");
     let before = containers()?;
     let mut load = probe.load(&acme, "trust", 2, probe::UNTIL_ENDED)?;
@@ -32,7 +32,7 @@ fn the_authority_is_rotated_under_load() -> Result<()> {
                 &json!({ "spec": { "maintenance": { "trustRotatedAt": now.trim() } } }).to_string(),
             )?;
         }
-        let took = wait::until_true("only a new authority is trusted", PATIENCE, || {
+        let took = wait::until_true("only a new authority is trusted", TIMEOUT, || {
             let new = &namespace.secret("trusted-ca")?["tls.crt"];
             Ok(*new != old && namespace.secret("trusted-peer-tls")?["ca.crt"] == *new && namespace.condition(CLUSTER, "Ready", "True")?)
         })?;
@@ -40,14 +40,14 @@ fn the_authority_is_rotated_under_load() -> Result<()> {
     }
     load.end();
     let report = load.report()?;
-    report.assert_sound();
+    report.assert_consistent();
     assert_eq!(report.failed, 0, "{report:?}");
     assert_eq!(containers()?, before, "no member was restarted");
     assert_ne!(namespace.field(CLUSTER, ".status.trust.certificatesExpireAt")?, "");
 
     // Open connections outlive a rotation: only new ones show that the members accept each other.
     namespace.kubectl(&["delete", "pod", "trusted-s0-1"])?;
-    wait::until_true("the restarted member reads", PATIENCE, || {
+    wait::until_true("the restarted member reads", TIMEOUT, || {
         Ok(probe.key(&acme.at_pod(&namespace, "trusted-s0-1")?, "GET", "absent", &[])?.status == 404)
     })?;
     Ok(())

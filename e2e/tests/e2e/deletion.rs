@@ -3,7 +3,7 @@
 use anyhow::Result;
 use kvfleet_e2e::{
     kubectl, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{self, Credentials},
     wait,
 };
@@ -14,19 +14,23 @@ use kvfleet_e2e::{
 #[test]
 fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
     let namespace = Namespace::new("deletion")?;
-    let (probe, acme) = probe::store(&namespace, "deletion", 3, "  deletionPolicy: Delete")?;
+    let (probe, acme) = probe::deploy(&namespace, "deletion", 3, "  deletionPolicy: Delete")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
 
     namespace.kubectl(&["delete", "kvcluster", "deletion", "--timeout=60s"])?;
-    let left = || {
+    let remaining = || {
         let kinds = "statefulsets,services,secrets,poddisruptionbudgets,pods";
-        let left = namespace.kubectl(&["get", kinds, "-l", "app.kubernetes.io/instance=deletion", "-o", "name"])?;
-        let mut left: Vec<String> = left.lines().map(str::to_owned).collect();
-        left.sort();
-        Ok::<_, anyhow::Error>(left)
+        let remaining = namespace.kubectl(&["get", kinds, "-l", "app.kubernetes.io/instance=deletion", "-o", "name"])?;
+        let mut remaining: Vec<String> = remaining.lines().map(str::to_owned).collect();
+        remaining.sort();
+        Ok::<_, anyhow::Error>(remaining)
     };
     let keys = ["secret/deletion-ca", "secret/deletion-jwt"];
-    wait::until_true("pods, Services and the other Secrets are gone", PATIENCE, || Ok(left()? == keys))?;
+    wait::until_true(
+        "pods, Services and the other Secrets are gone",
+        TIMEOUT,
+        || Ok(remaining()? == keys),
+    )?;
     let claims = namespace.kubectl(&["get", "persistentvolumeclaims", "-o", "name"])?;
     assert_eq!(claims.lines().count(), 3, "the volumes stay: {claims}");
 
@@ -44,7 +48,7 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
     namespace.kubectl(&["delete", "tenant", "acme", "--timeout=60s"])?;
     namespace.kubectl(&["delete", "kvcluster", "deletion", "--timeout=60s"])?;
     namespace.kubectl(&["delete", "persistentvolumeclaims", "--all", "--timeout=120s"])?;
-    wait::until_true("the keys go with the last volume", PATIENCE, || Ok(left()?.is_empty()))?;
+    wait::until_true("the keys go with the last volume", TIMEOUT, || Ok(remaining()?.is_empty()))?;
 
     kubectl::run(&["delete", "namespace", &namespace.name, "--timeout=240s"])?;
     Ok(())

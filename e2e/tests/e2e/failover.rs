@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 
 /// Waits until status names another primary.
-fn another_leads(namespace: &Namespace, cluster: &str, old: &str) -> Result<String> {
+fn await_new_primary(namespace: &Namespace, cluster: &str, old: &str) -> Result<String> {
     wait::measured("another primary in status", Duration::from_secs(20), || {
         Ok(Some(namespace.primary(cluster)?).filter(|new| new != old))
     })
@@ -19,25 +19,25 @@ fn another_leads(namespace: &Namespace, cluster: &str, old: &str) -> Result<Stri
 /// role label follow.
 /// covers rows 55, 66
 #[test]
-fn the_primarys_pod_is_deleted() -> Result<()> {
+fn deleted_primary_loses_no_writes() -> Result<()> {
     let namespace = Namespace::new("handover")?;
-    let (probe, acme) = probe::store(&namespace, "handover", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "handover", 3, "")?;
     let old = namespace.primary("handover")?;
     let uid = namespace.pod_field(&old, ".metadata.uid")?;
     let mut load = probe.load(&acme, "handover", 16, probe::UNTIL_ENDED)?;
     namespace.kubectl(&["delete", "pod", &old, "--wait=false"])?;
-    let new = another_leads(&namespace, "handover", &old)?;
+    let new = await_new_primary(&namespace, "handover", &old)?;
     wait::measured_true("the role label follows", Duration::from_secs(20), || {
         Ok(namespace.field_of_pods("kvfleet.dev/role=primary", ".metadata.name")? == new)
     })?;
     // The load also covers the drain and the exit of the old pod.
-    wait::until_true("the pod is replaced", PATIENCE, || {
+    wait::until_true("the pod is replaced", TIMEOUT, || {
         Ok(namespace.pod_field(&old, ".metadata.uid")? != uid)
     })?;
     load.end();
     let report = load.report()?;
     println!("pod deleted: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     namespace.ready("kvcluster/handover")?;
     Ok(())
 }
@@ -45,13 +45,13 @@ fn the_primarys_pod_is_deleted() -> Result<()> {
 /// The primary's process is killed with SIGKILL under load: the others elect, nothing acknowledged is missing, and the member comes back.
 /// covers rows 15, 66
 #[test]
-fn the_primarys_process_is_killed() -> Result<()> {
+fn killed_primary_loses_no_writes() -> Result<()> {
     let namespace = Namespace::new("killed")?;
-    let (probe, acme) = probe::store(&namespace, "killed", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "killed", 3, "")?;
     let old = namespace.primary("killed")?;
     let mut load = probe.load(&acme, "killed", 16, probe::UNTIL_ENDED)?;
     namespace.kill(&old)?;
-    another_leads(&namespace, "killed", &old)?;
+    await_new_primary(&namespace, "killed", &old)?;
     wait::until_true("the container is started again", Duration::from_secs(60), || {
         Ok(namespace.pod_field(&old, ".status.containerStatuses[0].restartCount")? == "1")
     })?;
@@ -59,25 +59,25 @@ fn the_primarys_process_is_killed() -> Result<()> {
     load.end();
     let report = load.report()?;
     println!("process killed: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     Ok(())
 }
 
 /// (g) All pods are deleted at once: the data is back with them.
 /// covers rows 17, 73
 #[test]
-fn all_pods_are_deleted() -> Result<()> {
+fn data_survives_deletion_of_all_pods() -> Result<()> {
     let namespace = Namespace::new("restart")?;
-    let (probe, acme) = probe::store(&namespace, "restart", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "restart", 3, "")?;
     for number in 0..20 {
         let put = probe.key(&acme, "PUT", &format!("k{number}"), &["--body", &number.to_string()])?;
         assert_eq!(put.status, 201);
     }
-    let identity = namespace.field("kvcluster/restart", ".status.clusterId")?;
+    let cluster_id = namespace.field("kvcluster/restart", ".status.clusterId")?;
     let members = "app.kubernetes.io/name=kvnode";
     let old = namespace.field_of_pods(members, ".metadata.uid")?;
     namespace.kubectl(&["delete", "pods", "-l", members, "--wait=false"])?;
-    wait::until_true("three new pods that are ready", PATIENCE, || {
+    wait::until_true("three new pods that are ready", TIMEOUT, || {
         let pods = namespace.json(&["get", "pods", "-l", members])?;
         let items = pods["items"].as_array().cloned().unwrap_or_default();
         let ready = items.iter().filter(|pod| {
@@ -91,9 +91,9 @@ fn all_pods_are_deleted() -> Result<()> {
         let read = probe.key(&acme, "GET", &format!("k{number}"), &[])?;
         assert_eq!((read.status, read.body), (200, number.to_string()));
     }
-    let now = namespace.field("kvcluster/restart", ".status.clusterId")?;
+    let new_id = namespace.field("kvcluster/restart", ".status.clusterId")?;
     assert!(
-        !identity.is_empty() && now == identity,
+        !cluster_id.is_empty() && new_id == cluster_id,
         "it is the same group, not one formed again"
     );
     Ok(())

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use kvfleet_e2e::{kubectl, manifest, namespace::Namespace};
 
 /// Installs or upgrades a release that holds just this manifest, and waits for it.
-fn release(namespace: &Namespace, manifest: &str, timeout: &str) -> Result<Output> {
+fn install_release(namespace: &Namespace, manifest: &str, timeout: &str) -> Result<Output> {
     let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/chart");
     let mut helm = Command::new("helm");
     helm.args(["upgrade", "--install", "store", chart, "--wait", "--timeout", timeout]);
@@ -17,10 +17,10 @@ fn release(namespace: &Namespace, manifest: &str, timeout: &str) -> Result<Outpu
 
 /// covers row 143
 #[test]
-fn a_release_is_done_when_it_is_ready_and_fails_when_it_is_stalled() -> Result<()> {
+fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
     let namespace = Namespace::new("gitops")?;
     let store = manifest::store("gitops", 1, "");
-    let installed = release(&namespace, &store, "120s")?;
+    let installed = install_release(&namespace, &store, "120s")?;
     assert!(installed.status.success(), "{}", String::from_utf8_lossy(&installed.stderr));
     for object in ["kvcluster/gitops", "tenant/acme"] {
         assert!(namespace.condition(object, "Ready", "True")?, "Helm did not wait for {object}");
@@ -28,12 +28,12 @@ fn a_release_is_done_when_it_is_ready_and_fails_when_it_is_stalled() -> Result<(
     let row = namespace.kubectl(&["get", "kvcluster", "gitops", "--no-headers"])?;
     assert!(row.contains(" 1/1 ") && row.contains(" Ready "), "{row}");
 
-    let rival = manifest::tenant("rival", "gitops", "  tenantName: acme");
-    let upgraded = release(&namespace, &format!("{store}---\n{rival}"), "15s")?;
-    let told = String::from_utf8_lossy(&upgraded.stderr);
+    let duplicate = manifest::tenant("rival", "gitops", "  tenantName: acme");
+    let upgraded = install_release(&namespace, &format!("{store}---\n{duplicate}"), "15s")?;
+    let stderr = String::from_utf8_lossy(&upgraded.stderr);
     assert!(
-        !upgraded.status.success() && told.contains("rival") && told.contains("Failed"),
-        "{told}"
+        !upgraded.status.success() && stderr.contains("rival") && stderr.contains("Failed"),
+        "{stderr}"
     );
     Ok(())
 }

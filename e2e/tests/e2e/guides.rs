@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{kubectl, namespace::Namespace};
 
 /// Runs all `sh` blocks of a page in one shell, with `namespace` as the default, and returns the output. A failing command is an error.
-fn paste(page: &str, namespace: &Namespace) -> Result<String> {
+fn run_sh_blocks(page: &str, namespace: &Namespace) -> Result<String> {
     let text = fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR")))?;
     let blocks: Vec<&str> = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     ensure!(!blocks.is_empty(), "{page} has no sh block");
@@ -22,15 +22,15 @@ fn paste(page: &str, namespace: &Namespace) -> Result<String> {
     let mut bash = Command::new("bash");
     bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig);
     let output = bash.output().context("bash cannot be started")?;
-    let [printed, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-    ensure!(output.status.success(), "a command of {page} failed:\n{printed}\n{errors}");
-    Ok(printed)
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    ensure!(output.status.success(), "a command of {page} failed:\n{stdout}\n{stderr}");
+    Ok(stdout)
 }
 
 #[test]
 fn the_readme_works_as_pasted() -> Result<()> {
-    let printed = paste("README.md", &Namespace::new("readme")?)?;
-    assert!(printed.ends_with("hello"), "{printed}");
+    let stdout = run_sh_blocks("README.md", &Namespace::new("readme")?)?;
+    assert!(stdout.ends_with("hello"), "{stdout}");
     Ok(())
 }
 
@@ -42,15 +42,15 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          metadata: {name: of-helm, labels: {app.kubernetes.io/instance: prod, app.kubernetes.io/managed-by: Helm}}\n\
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
-    let printed = paste("docs/tutorial.md", &namespace)?;
-    let codes = printed
+    let stdout = run_sh_blocks("docs/tutorial.md", &namespace)?;
+    let codes = stdout
         .lines()
         .filter_map(|line| line.strip_suffix(']')?.rsplit_once(" [")?.1.parse().ok());
     let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200];
-    assert_eq!(codes.collect::<Vec<u16>>(), expected, "{printed}");
+    assert_eq!(codes.collect::<Vec<u16>>(), expected, "{stdout}");
     assert!(
-        printed.contains("{\"name\":\"Ada\"} [200]") && printed.contains("\n2 [200]"),
-        "{printed}"
+        stdout.contains("{\"name\":\"Ada\"} [200]") && stdout.contains("\n2 [200]"),
+        "{stdout}"
     );
     let claims = namespace.kubectl(&["get", "pvc", "-o", "name"])?;
     assert_eq!(claims.trim(), "persistentvolumeclaim/of-helm");

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 
@@ -11,29 +11,29 @@ const CLUSTER: &str = "kvcluster/sleepy";
 /// The same members wake on the same claims, with every acknowledged write and with certificates made in the meantime.
 /// covers row 141
 #[test]
-fn a_hibernated_cluster_wakes_as_it_was() -> Result<()> {
+fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
     let namespace = Namespace::new("hibernate")?;
-    let (probe, acme) = probe::store(&namespace, "sleepy", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "sleepy", 3, "")?;
     let claims = || namespace.kubectl(&["get", "pvc", "-o", "jsonpath={.items[*].metadata.uid}"]);
     let before = (namespace.voters("sleepy")?, claims()?);
     let mut load = probe.load(&acme, "sleepy", 2, probe::UNTIL_ENDED)?;
 
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
-    namespace.told(CLUSTER, "Progressing", "Hibernated", PATIENCE)?;
+    namespace.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
     assert_eq!(namespace.field_of_pods("app.kubernetes.io/instance=sleepy", ".metadata.name")?, "");
-    assert_eq!(namespace.told(CLUSTER, "Available", "Hibernated", PATIENCE)?.status, "False");
+    assert_eq!(namespace.await_reason(CLUSTER, "Available", "Hibernated", TIMEOUT)?.status, "False");
     assert!(namespace.condition(CLUSTER, "Degraded", "False")?);
-    namespace.told("tenant/acme", "Ready", "ClusterHibernated", PATIENCE)?;
+    namespace.await_reason("tenant/acme", "Ready", "ClusterHibernated", TIMEOUT)?;
     namespace.patch("secret/sleepy-peer-tls", r#"{"stringData":{"tls.crt":"unusable"}}"#)?;
 
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
-    wait::until_true("awake", PATIENCE, || {
+    wait::until_true("awake", TIMEOUT, || {
         assert_ne!(namespace.reason(CLUSTER, "Degraded")?, "FormationLost");
         namespace.condition(CLUSTER, "Ready", "True")
     })?;
     namespace.ready("tenant/acme")?;
     assert_eq!((namespace.voters("sleepy")?, claims()?), before);
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     Ok(())
 }

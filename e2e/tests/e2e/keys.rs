@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use kvfleet_client::data::Client;
 use kvfleet_e2e::{
-    forward::Forward,
     manifest,
     namespace::Namespace,
+    port_forward::PortForward,
     probe::{self, Credentials, Probe},
     time_limit, wait,
 };
@@ -15,7 +15,7 @@ use kvfleet_e2e::{
 /// (a) Both manifests become Ready; put, get and delete work through the Service from another pod and from outside.
 /// covers rows 2, 3, 9, 10, 28, 51, 56, 72, 78, 79, 82, 96, 97, 99, 105
 #[test]
-fn two_manifests_give_a_store() -> Result<()> {
+fn tenant_serves_put_get_and_delete() -> Result<()> {
     let namespace = Namespace::new("store")?;
     let probe = Probe::start(&namespace)?;
     namespace.apply(&manifest::store("store", 3, ""))?;
@@ -38,17 +38,17 @@ fn two_manifests_give_a_store() -> Result<()> {
     assert_eq!(used()?, Some("greetinghello again".len() as u64));
     assert_eq!(probe.key(&acme, "GET", "none", &[])?.code().as_deref(), Some("key-not-found"));
 
-    let forward = Forward::to(&namespace, "store")?;
-    let outside = acme.at(&forward.address);
+    let forward = PortForward::service(&namespace, "store")?;
+    let outside = acme.with_host(&forward.address);
     let outside = Client::new(&outside.endpoint, &outside.token)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let answer = runtime.block_on(async {
+    let result = runtime.block_on(async {
         let read = outside.get("greeting").await?.context("absent")?;
         let existed = outside.delete("greeting").await?;
         let again = outside.delete("greeting").await?;
         anyhow::Ok((read.value, existed, again))
     });
-    let (value, existed, again) = answer?;
+    let (value, existed, again) = result?;
     assert_eq!((value.as_ref(), existed, again), (&b"hello again"[..], true, false));
     assert_eq!(probe.key(&acme, "GET", "greeting", &[])?.status, 404);
     assert_eq!(used()?, Some(0));
@@ -60,7 +60,7 @@ fn two_manifests_give_a_store() -> Result<()> {
 #[test]
 fn every_member_serves_every_request() -> Result<()> {
     let namespace = Namespace::new("members")?;
-    let (probe, acme) = probe::store(&namespace, "members", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "members", 3, "")?;
     namespace.apply(&manifest::tenant("other", "members", ""))?;
     namespace.ready("tenant/other")?;
     let members = (0..3).map(|number| acme.at_pod(&namespace, &format!("members-s0-{number}")));
@@ -103,7 +103,7 @@ fn every_member_serves_every_request() -> Result<()> {
 #[test]
 fn a_prefix_is_scanned_in_order() -> Result<()> {
     let namespace = Namespace::new("scan")?;
-    let (probe, acme) = probe::store(&namespace, "scan", 1, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "scan", 1, "")?;
     for key in ["b/1", "a/2", "a/10", "a/1", "a%2Fz", "c"] {
         assert_eq!(probe.key(&acme, "PUT", key, &["--body", key])?.status, 201, "{key}");
     }

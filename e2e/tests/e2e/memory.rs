@@ -3,14 +3,14 @@
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{self, Credentials, Probe},
     wait,
 };
 
 const CLUSTER: &str = "volatile";
 
-fn started(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
+fn deploy(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
     let probe = Probe::start(namespace)?;
     let manifest = manifest::store(CLUSTER, 3, "").replace("size: 256Mi", "size: 1Gi, engine: memory");
     namespace.apply(&manifest)?;
@@ -23,9 +23,9 @@ fn started(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
 /// Each comes back as another member, and nothing that was acknowledged is missing.
 /// covers rows 38, 58
 #[test]
-fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
+fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
     let namespace = Namespace::new("memory")?;
-    let (probe, acme) = started(&namespace)?;
+    let (probe, acme) = deploy(&namespace)?;
     assert_eq!(namespace.kubectl(&["get", "pvc", "-o", "name"])?, "", "memory needs no volumes");
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     let before = namespace.voters(CLUSTER)?;
@@ -33,11 +33,11 @@ fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
     for pod in before.keys() {
         let uid = namespace.pod_field(pod, ".metadata.uid")?;
         namespace.kubectl(&["delete", "pod", pod])?;
-        let (_, took) = wait::until(&format!("{pod} is ready again"), PATIENCE, || {
+        let (_, took) = wait::until(&format!("{pod} is ready again"), TIMEOUT, || {
             let now = namespace.json(&["get", "pod", pod])?;
             let conditions = now.pointer("/status/conditions").and_then(serde_json::Value::as_array);
-            let is = |condition: &serde_json::Value| condition["type"] == "Ready" && condition["status"] == "True";
-            let is_ready = conditions.is_some_and(|conditions| conditions.iter().any(is));
+            let is_ready_condition = |condition: &serde_json::Value| condition["type"] == "Ready" && condition["status"] == "True";
+            let is_ready = conditions.is_some_and(|conditions| conditions.iter().any(is_ready_condition));
             Ok((now["metadata"]["uid"] != uid.as_str() && is_ready).then_some(()))
         })?;
         println!("{pod} was replaced after {took:?}");
@@ -49,7 +49,7 @@ fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
     load.end();
     let report = load.report()?;
     println!("memory under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     let events = namespace.kubectl(&["get", "events", "-o", "name", "--field-selector", "reason=DataLost"])?;
     assert_eq!(events, "", "nothing was lost");
@@ -58,22 +58,22 @@ fn pods_that_go_one_after_the_other_lose_nothing() -> Result<()> {
 
 /// covers row 38
 #[test]
-fn when_all_pods_go_at_once_the_loss_is_told_and_the_cluster_begins_again() -> Result<()> {
+fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
     let namespace = Namespace::new("lost")?;
-    let (probe, acme) = started(&namespace)?;
+    let (probe, acme) = deploy(&namespace)?;
     assert_eq!(probe.key(&acme, "PUT", "gone", &["--body", "x"])?.status, 201);
     let before = namespace.voters(CLUSTER)?;
     let pods = "app.kubernetes.io/name=kvnode";
     // Ended at once: members that close down in turn would still replace one another.
     namespace.kubectl(&["delete", "pods", "-l", pods, "--grace-period=1", "--wait=false"])?;
     let selector = "reason=DataLost,type=Warning";
-    let (event, took) = wait::until("a Warning event DataLost", PATIENCE, || {
+    let (event, took) = wait::until("a Warning event DataLost", TIMEOUT, || {
         let events = namespace.json(&["get", "events", "--field-selector", selector])?;
         Ok(events.pointer("/items/0").cloned())
     })?;
     println!("told after {took:?}: {}", event["message"]);
     assert_eq!(event.pointer("/involvedObject/name").context("an object")?, CLUSTER);
-    let (after, _) = wait::until("three new members vote", PATIENCE, || {
+    let (after, _) = wait::until("three new members vote", TIMEOUT, || {
         let ready = namespace.condition(&format!("kvcluster/{CLUSTER}"), "Ready", "True")?;
         let voters = namespace.voters(CLUSTER)?;
         let are_new = voters.len() == 3 && before.iter().all(|(pod, id)| voters.get(pod) != Some(id));
@@ -81,7 +81,7 @@ fn when_all_pods_go_at_once_the_loss_is_told_and_the_cluster_begins_again() -> R
     })?;
     println!("{before:?} {after:?}");
     // The tenant is put again, with credentials of its own: those of the lost one open nothing.
-    let (acme, _) = wait::until("the tenant takes a write", PATIENCE, || {
+    let (acme, _) = wait::until("the tenant takes a write", TIMEOUT, || {
         let acme = Credentials::of(&namespace, "acme")?;
         Ok((probe.key(&acme, "PUT", "new", &["--body", "y"])?.status == 201).then_some(acme))
     })?;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 use serde_json::json;
@@ -20,41 +20,41 @@ fn followers(namespace: &Namespace) -> Result<Vec<String>> {
 #[test]
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;
-    let (probe, acme) = probe::store(&namespace, "phoenix", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "phoenix", 3, "")?;
     let mut load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
     // Paused, because the operator would put the pods' image right.
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
-    namespace.told(CLUSTER, "Progressing", "Paused", PATIENCE)?;
+    namespace.await_reason(CLUSTER, "Progressing", "Paused", TIMEOUT)?;
     let (survivor, lost) = (namespace.primary("phoenix")?, followers(&namespace)?);
     for pod in &lost {
         namespace.kubectl(&["set", "image", &format!("pod/{pod}"), "kvnode=localhost/absent:0"])?;
     }
-    wait::until_true("both followers have stopped", PATIENCE, || {
+    wait::until_true("both followers have stopped", TIMEOUT, || {
         let running = namespace.field_of_pods(
             "app.kubernetes.io/instance=phoenix",
             ".status.containerStatuses[0].state.running.startedAt",
         )?;
         Ok(running.split_whitespace().count() == 1)
     })?;
-    let loss = namespace.told(CLUSTER, "Available", "QuorumLost", PATIENCE)?;
+    let loss = namespace.await_reason(CLUSTER, "Available", "QuorumLost", TIMEOUT)?;
     assert!(loss.message.contains("spec.rebuild"), "{loss:?}");
-    let ask = |id: &str| {
+    let request_rebuild = |id: &str| {
         let rebuild = json!({ "survivors": [survivor], "acknowledgeDataLoss": id });
         namespace.patch(CLUSTER, &json!({ "spec": { "rebuild": rebuild } }).to_string())
     };
-    ask("another")?;
+    request_rebuild("another")?;
     assert!(
         namespace
-            .told(CLUSTER, "Degraded", "RebuildRefused", PATIENCE)?
+            .await_reason(CLUSTER, "Degraded", "RebuildRefused", TIMEOUT)?
             .message
             .contains("acknowledgeDataLoss")
     );
 
-    ask(&namespace.field(CLUSTER, ".status.clusterId")?)?;
+    request_rebuild(&namespace.field(CLUSTER, ".status.clusterId")?)?;
     let record = || namespace.field(CLUSTER, ".status.shards[0].rebuild");
-    wait::until_true("the request is accepted", PATIENCE, || Ok(record()?.contains("Accepted")))?;
+    wait::until_true("the request is accepted", TIMEOUT, || Ok(record()?.contains("Accepted")))?;
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":false}}}"#)?;
-    let took = wait::until_true("three voters again", PATIENCE, || {
+    let took = wait::until_true("three voters again", TIMEOUT, || {
         Ok(namespace.condition(CLUSTER, "Ready", "True")? && namespace.voters("phoenix")?.len() == 3)
     })?;
     println!("rebuilt in {took:?}");
@@ -66,14 +66,14 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     }
     namespace.ready("tenant/acme")?;
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     let completed = record()?;
     assert!(completed.contains("Completed"), "{completed}");
 
     for pod in followers(&namespace)? {
         namespace.kubectl(&["delete", "--wait=false", &format!("pvc/data-{pod}"), &format!("pod/{pod}")])?;
     }
-    namespace.told(CLUSTER, "Degraded", "FormationLost", PATIENCE)?;
+    namespace.await_reason(CLUSTER, "Degraded", "FormationLost", TIMEOUT)?;
     assert_eq!(record()?, completed, "the field that was left in the manifest did nothing");
     Ok(())
 }

@@ -5,12 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 
 /// What `jsonpath` says of each pod of a cluster of three.
-fn of_pods(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BTreeMap<String, String>> {
+fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BTreeMap<String, String>> {
     let pods = (0..3).map(|ordinal| format!("{cluster}-s0-{ordinal}"));
     pods.map(|pod| {
         let value = namespace.pod_field(&pod, jsonpath)?;
@@ -24,8 +24,8 @@ fn of_pods(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BTree
 #[test]
 fn members_restart_on_request() -> Result<()> {
     let namespace = Namespace::new("rollout")?;
-    let (probe, acme) = probe::store(&namespace, "rolled", 3, "")?;
-    let before = of_pods(&namespace, "rolled", ".metadata.uid")?;
+    let (probe, acme) = probe::deploy(&namespace, "rolled", 3, "")?;
+    let before = pod_fields(&namespace, "rolled", ".metadata.uid")?;
     let primary = namespace.primary("rolled")?;
     let mut load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
 
@@ -33,23 +33,23 @@ fn members_restart_on_request() -> Result<()> {
     let now = String::from_utf8(now.stdout)?;
     let edit = format!(r#"{{"spec":{{"maintenance":{{"restartedAt":"{}"}}}}}}"#, now.trim());
     namespace.patch("kvcluster/rolled", &edit)?;
-    let (_, took) = wait::until("three other pods, and Ready", PATIENCE, || {
+    let (_, took) = wait::until("three other pods, and Ready", TIMEOUT, || {
         // One of them may not be there at the moment.
-        let Ok(after) = of_pods(&namespace, "rolled", ".metadata.uid") else {
+        let Ok(after) = pod_fields(&namespace, "rolled", ".metadata.uid") else {
             return Ok(None);
         };
         let are_new = after.iter().all(|(pod, uid)| !uid.is_empty() && before.get(pod) != Some(uid));
         Ok((are_new && namespace.condition("kvcluster/rolled", "Ready", "True")?).then_some(()))
     })?;
     println!("three members restarted in {took:?}");
-    let created = of_pods(&namespace, "rolled", ".metadata.creationTimestamp")?;
+    let created = pod_fields(&namespace, "rolled", ".metadata.creationTimestamp")?;
     let last = created.values().max().context("three pods")?;
     assert_eq!(created.get(&primary), Some(last), "the primary goes last: {created:?}");
 
     load.end();
     let report = load.report()?;
     println!("restarted under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     Ok(())
 }
 
@@ -58,21 +58,23 @@ fn members_restart_on_request() -> Result<()> {
 #[test]
 fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let namespace = Namespace::new("image")?;
-    let (probe, acme) = probe::store(&namespace, "revert", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "revert", 3, "")?;
     let template = || namespace.field("statefulset/revert-s0", ".spec.template.spec.containers[0].image");
-    let runs = template()?;
-    wait::until_true("status records the image", PATIENCE, || {
-        Ok(namespace.field("kvcluster/revert", ".status.shards[0].image")? == runs)
+    let image = template()?;
+    wait::until_true("status records the image", TIMEOUT, || {
+        Ok(namespace.field("kvcluster/revert", ".status.shards[0].image")? == image)
     })?;
-    let before = of_pods(&namespace, "revert", ".metadata.uid")?;
+    let before = pod_fields(&namespace, "revert", ".metadata.uid")?;
     let mut load = probe.load(&acme, "image", 1, probe::UNTIL_ENDED)?;
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":{"tag":"nope"}}}"#)?;
-    let stuck = namespace.told("kvcluster/revert", "Degraded", "RolloutStuck", PATIENCE)?.message;
+    let stuck = namespace
+        .await_reason("kvcluster/revert", "Degraded", "RolloutStuck", TIMEOUT)?
+        .message;
     assert!(stuck.contains(":nope") && stuck.contains("cannot be pulled"), "{stuck}");
-    assert_eq!(template()?, runs, "a pod that is lost now returns on the image that works");
+    assert_eq!(template()?, image, "a pod that is lost now returns on the image that works");
     assert!(namespace.condition("kvcluster/revert", "Available", "True")?);
-    let meanwhile = of_pods(&namespace, "revert", ".metadata.uid")?;
+    let meanwhile = pod_fields(&namespace, "revert", ".metadata.uid")?;
     let changed: Vec<_> = meanwhile.iter().filter(|(pod, uid)| before.get(*pod) != Some(uid)).collect();
     assert_eq!(changed.len(), 1, "{before:?} {meanwhile:?}");
 
@@ -83,19 +85,19 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
             .map(|ready| ready.then_some(()))
     })?;
     println!("healed in {took:?}");
-    assert_eq!(template()?, runs);
-    let after = of_pods(&namespace, "revert", ".metadata.uid")?;
-    let spared = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
-    assert_eq!(spared, 2, "no healthy member was restarted: {before:?} {after:?}");
+    assert_eq!(template()?, image);
+    let after = pod_fields(&namespace, "revert", ".metadata.uid")?;
+    let untouched = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
+    assert_eq!(untouched, 2, "no healthy member was restarted: {before:?} {after:?}");
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     Ok(())
 }
 
 /// Whatever is done to the StatefulSet by hand is taken back, and a pod that it did not touch keeps running.
 /// covers row 130
 #[test]
-fn a_stateful_set_that_is_edited_is_put_back() -> Result<()> {
+fn stateful_set_edits_are_reverted() -> Result<()> {
     let namespace = Namespace::new("set")?;
     namespace.apply(&manifest::cluster("edited", 1))?;
     namespace.ready("kvcluster/edited")?;
@@ -111,7 +113,7 @@ fn a_stateful_set_that_is_edited_is_put_back() -> Result<()> {
     ];
     for edit in edits {
         namespace.kubectl(edit)?;
-        wait::until_true(&edit.join(" "), PATIENCE, || {
+        wait::until_true(&edit.join(" "), TIMEOUT, || {
             Ok(namespace.field(set, ".spec").is_ok_and(|now| now == spec))
         })?;
     }
@@ -128,20 +130,20 @@ fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
     namespace.apply(&manifest::cluster("fenced", 3))?;
     let cluster = "kvcluster/fenced";
     namespace.ready(cluster)?;
-    let (pod, before) = (namespace.primary("fenced")?, of_pods(&namespace, "fenced", ".metadata.uid")?);
+    let (pod, before) = (namespace.primary("fenced")?, pod_fields(&namespace, "fenced", ".metadata.uid")?);
 
     namespace.patch(
         cluster,
         &format!(r#"{{"spec":{{"podLabels":{{"a":"b"}},"maintenance":{{"fencedMembers":["{pod}"]}}}}}}"#),
     )?;
-    wait::until_true("another member leads, and the fenced one is not ready", PATIENCE, || {
+    wait::until_true("another member leads, and the fenced one is not ready", TIMEOUT, || {
         Ok(namespace.primary("fenced")? != pod && namespace.pod_field(&pod, ".status.containerStatuses[0].ready")? == "false")
     })?;
-    namespace.told(cluster, "Degraded", "MemberFenced", PATIENCE)?;
+    namespace.await_reason(cluster, "Degraded", "MemberFenced", TIMEOUT)?;
     assert!(namespace.voters("fenced")?.contains_key(&pod));
 
     namespace.patch(cluster, r#"{"spec":{"podLabels":null,"maintenance":{"fencedMembers":null}}}"#)?;
     namespace.ready(cluster)?;
-    assert_eq!(of_pods(&namespace, "fenced", ".metadata.uid")?, before, "the rollout has waited");
+    assert_eq!(pod_fields(&namespace, "fenced", ".metadata.uid")?, before, "the rollout has waited");
     Ok(())
 }

@@ -9,11 +9,11 @@ use anyhow::{Context, Result};
 use kvfleet_e2e::{namespace::Namespace, probe, wait};
 
 /// Long enough for five members on a busy machine, one after the other.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 
 fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeMap<String, String>> {
     namespace.kubectl(&["scale", &format!("kvcluster/{cluster}"), &format!("--replicas={replicas}")])?;
-    let (voters, took) = wait::until(&format!("{replicas} members that vote"), PATIENCE, || {
+    let (voters, took) = wait::until(&format!("{replicas} members that vote"), TIMEOUT, || {
         let ready = namespace.condition(&format!("kvcluster/{cluster}"), "Ready", "True")?;
         Ok(Some(namespace.voters(cluster)?).filter(|voters| ready && voters.len() == replicas))
     })?;
@@ -28,15 +28,15 @@ fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeM
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let namespace = Namespace::new("scaling")?;
-    let (probe, acme) = probe::store(&namespace, "scaled", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "scaled", 3, "")?;
     let mut load = probe.load(&acme, "scaling", 8, probe::UNTIL_ENDED)?;
 
     let three = namespace.voters("scaled")?;
     let five = scale(&namespace, "scaled", 5)?;
     assert!(three.iter().all(|(pod, id)| five.get(pod) == Some(id)), "{three:?} {five:?}");
-    let again = scale(&namespace, "scaled", 3)?;
-    assert_eq!(again, three);
-    wait::until_true("two pods go", PATIENCE, || {
+    let shrunk = scale(&namespace, "scaled", 3)?;
+    assert_eq!(shrunk, three);
+    wait::until_true("two pods go", TIMEOUT, || {
         let pods = namespace.kubectl(&["get", "pods", "-l", "app.kubernetes.io/name=kvnode", "-o", "name"])?;
         Ok(pods.lines().count() == 3)
     })?;
@@ -51,7 +51,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     load.end();
     let report = load.report()?;
     println!("scaled under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     namespace.ready("kvcluster/scaled")?;
     Ok(())
 }
@@ -61,7 +61,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
 #[test]
 fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     let namespace = Namespace::new("volume")?;
-    let (probe, acme) = probe::store(&namespace, "volume", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "volume", 3, "")?;
     let before = namespace.voters("volume")?;
     let primary = namespace.primary("volume")?;
     let lost = before.keys().find(|pod| **pod != primary).context("a follower")?.clone();
@@ -69,7 +69,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
 
     namespace.kubectl(&["delete", "pvc", &format!("data-{lost}"), "--wait=false"])?;
     namespace.kubectl(&["delete", "pod", &lost, "--wait=false"])?;
-    let (after, took) = wait::until("the member is another one", PATIENCE, || {
+    let (after, took) = wait::until("the member is another one", TIMEOUT, || {
         let voters = namespace.voters("volume")?;
         let replaced = voters.len() == 3 && voters.get(&lost).is_some_and(|id| *id != before[&lost]);
         Ok(Some(voters).filter(|_| replaced))
@@ -82,7 +82,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     load.end();
     let report = load.report()?;
     println!("a volume lost under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
 
     // The new one counts: with the first primary gone, the two others hold everything.
     namespace.kubectl(&["delete", "pod", &primary])?;

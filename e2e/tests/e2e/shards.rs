@@ -10,9 +10,9 @@ use kvfleet_e2e::{
 /// 1 → 2 shards under load: nothing is lost or restarted, a new tenant goes to the new shard, and every pod answers for both tenants.
 /// covers row 137
 #[test]
-fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() -> Result<()> {
+fn shard_is_added_under_load_and_every_pod_serves_every_tenant() -> Result<()> {
     let namespace = Namespace::new("shards")?;
-    let (probe, acme) = probe::store(&namespace, "wide", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "wide", 3, "")?;
     let untouched = || -> Result<_> {
         Ok((
             namespace.field_of_pods("kvfleet.dev/shard=0", ".metadata.uid")?,
@@ -30,7 +30,7 @@ fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() ->
     namespace.ready("kvcluster/wide")?;
     assert_eq!(namespace.field("tenant/second", ".status.shard")?, "1");
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     assert_eq!(untouched()?, before);
 
     // Both have the id 1, each on its shard.
@@ -49,6 +49,6 @@ fn a_cluster_gets_a_shard_under_load_and_every_pod_answers_for_every_tenant() ->
     load.end();
     let report = load.report()?;
     println!("forwarded while a member went: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     Ok(())
 }

@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use kvfleet_e2e::{
     kubectl, manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
 use serde_json::{Value, json};
 
 const CLUSTER: &str = "kvcluster/disk";
-const FIRST: &str = "pvc/data-disk-s0-0";
+const FIRST_CLAIM: &str = "pvc/data-disk-s0-0";
 const REQUEST: &str = ".spec.resources.requests.storage";
 
 /// Applies an object outside of namespaces, which has the namespace's name and goes with it.
-fn apply_beside(namespace: &Namespace, mut object: Value) -> Result<()> {
+fn apply_cluster_scoped(namespace: &Namespace, mut object: Value) -> Result<()> {
     let uid = namespace.field(&format!("namespace/{}", namespace.name), ".metadata.uid")?;
     let owner = json!({ "apiVersion": "v1", "kind": "Namespace", "name": namespace.name, "uid": uid });
     object["metadata"] = json!({ "name": namespace.name, "ownerReferences": [owner] });
@@ -23,7 +23,7 @@ fn apply_beside(namespace: &Namespace, mut object: Value) -> Result<()> {
 }
 
 fn await_field(namespace: &Namespace, object: &str, field: &str, value: &str) -> Result<Duration> {
-    wait::until_true(&format!("{object} {field} is {value}"), PATIENCE, || {
+    wait::until_true(&format!("{object} {field} is {value}"), TIMEOUT, || {
         Ok(namespace.field(object, field)? == value)
     })
 }
@@ -34,10 +34,10 @@ fn set_storage(namespace: &Namespace, storage: &Value) -> Result<()> {
 
 /// Plays the storage driver, once the first claim asks for this size and status says that it waits.
 fn resize(namespace: &Namespace, size: &str) -> Result<()> {
-    await_field(namespace, FIRST, REQUEST, size)?;
-    namespace.told(CLUSTER, "Ready", "Resizing", PATIENCE)?;
+    await_field(namespace, FIRST_CLAIM, REQUEST, size)?;
+    namespace.await_reason(CLUSTER, "Ready", "Resizing", TIMEOUT)?;
     let done = json!({ "status": { "capacity": { "storage": size } } }).to_string();
-    namespace.kubectl(&["patch", FIRST, "--subresource=status", "--type=merge", "-p", &done])?;
+    namespace.kubectl(&["patch", FIRST_CLAIM, "--subresource=status", "--type=merge", "-p", &done])?;
     await_field(namespace, CLUSTER, ".status.volumeSize", size)?;
     namespace.ready(CLUSTER).map(drop)
 }
@@ -54,18 +54,18 @@ fn volumes_grow_without_a_restart() -> Result<()> {
             "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": expands,
         })
     };
-    apply_beside(&namespace, class(false))?;
+    apply_cluster_scoped(&namespace, class(false))?;
     namespace.apply(&manifest::cluster("disk", 1).replace("256Mi", &format!("64Mi, storageClassName: {}", namespace.name)))?;
     namespace.ready(CLUSTER)?;
     let pod = namespace.pod_field("disk-s0-0", ".metadata.uid")?;
 
     set_storage(&namespace, &json!({ "size": "1Ti" }))?;
-    let refused = namespace.told(CLUSTER, "Degraded", "ResizeFailed", PATIENCE)?;
-    assert!(refused.message.contains("must support resize"), "{refused:?}");
+    let failure = namespace.await_reason(CLUSTER, "Degraded", "ResizeFailed", TIMEOUT)?;
+    assert!(failure.message.contains("must support resize"), "{failure:?}");
     set_storage(&namespace, &json!({ "size": "64Mi" }))?;
     namespace.ready(CLUSTER)?;
 
-    apply_beside(&namespace, class(true))?;
+    apply_cluster_scoped(&namespace, class(true))?;
     set_storage(&namespace, &json!({ "size": "65Mi" }))?;
     resize(&namespace, "65Mi")?;
     let shrunk = set_storage(&namespace, &json!({ "size": "64Mi" }));
@@ -94,11 +94,11 @@ fn volumes_grow_without_a_restart() -> Result<()> {
 #[test]
 fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     let namespace = Namespace::new("claims")?;
-    let (probe, acme) = probe::store(&namespace, "disk", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "disk", 3, "")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     let (before, primary) = (namespace.voters("disk")?, namespace.primary("disk")?);
     let replaced = |count: usize| {
-        wait::until_true(&format!("{count} new members, and Ready"), 2 * PATIENCE, || {
+        wait::until_true(&format!("{count} new members, and Ready"), 2 * TIMEOUT, || {
             let voters = namespace.voters("disk")?;
             let new = voters.iter().filter(|(pod, id)| before.get(*pod) != Some(*id));
             Ok(new.count() == count && namespace.condition(CLUSTER, "Ready", "True")?)
@@ -106,24 +106,24 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     };
     let mut load = probe.load(&acme, "claims", 1, probe::UNTIL_ENDED)?;
 
-    let begun = Instant::now();
+    let start = Instant::now();
     namespace.kubectl(&["delete", &format!("pvc/data-{primary}"), &format!("pod/{primary}"), "--wait=false"])?;
     namespace.await_condition(CLUSTER, "Degraded", "True")?;
     replaced(1)?;
     println!(
         "pod and volume lost: full redundancy after {:.1?} (the bar is 30 s)",
-        begun.elapsed()
+        start.elapsed()
     );
 
     for pod in before.keys().filter(|pod| **pod != primary) {
         namespace.kubectl(&["delete", &format!("pvc/data-{pod}"), "--wait=false"])?;
     }
-    namespace.told(CLUSTER, "Degraded", "VolumeLost", PATIENCE)?;
+    namespace.await_reason(CLUSTER, "Degraded", "VolumeLost", TIMEOUT)?;
     replaced(3)?;
     load.end();
     let report = load.report()?;
     println!("three volumes replaced under load: {report:?}");
-    report.assert_sound();
+    report.assert_consistent();
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }
@@ -131,7 +131,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
 /// The cluster grows into a claim of its own that is bound to a disk of a node that does not exist.
 /// covers row 133
 #[test]
-fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
+fn volume_on_a_deleted_node_is_replaced() -> Result<()> {
     let namespace = Namespace::new("stranded")?;
     namespace.apply(&manifest::cluster("disk", 1))?;
     namespace.ready(CLUSTER)?;
@@ -141,13 +141,13 @@ fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
         "capacity": size, "accessModes": modes, "local": { "path": "/disk" },
         "nodeAffinity": { "required": { "nodeSelectorTerms": [term] } },
     });
-    apply_beside(
+    apply_cluster_scoped(
         &namespace,
         json!({ "apiVersion": "v1", "kind": "PersistentVolume", "spec": volume }),
     )?;
     let claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": "data-disk-s0-1", "labels": namespace.json(&["get", FIRST])?.pointer("/metadata/labels") },
+        "metadata": { "name": "data-disk-s0-1", "labels": namespace.json(&["get", FIRST_CLAIM])?.pointer("/metadata/labels") },
         "spec": { "accessModes": modes, "resources": { "requests": size }, "storageClassName": "", "volumeName": namespace.name },
     });
     namespace.apply(&claim.to_string())?;
@@ -155,7 +155,7 @@ fn a_volume_on_a_node_that_is_gone_is_replaced() -> Result<()> {
 
     namespace.kubectl(&["scale", CLUSTER, "--replicas=3"])?;
     namespace.ready(CLUSTER)?;
-    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=VolumeDeleted"])?;
-    assert!(told.contains("data-disk-s0-1: it is local to the node gone"), "{told}");
+    let events = namespace.kubectl(&["get", "events", "--field-selector=reason=VolumeDeleted"])?;
+    assert!(events.contains("data-disk-s0-1: it is local to the node gone"), "{events}");
     Ok(())
 }

@@ -5,49 +5,49 @@ use std::time::Duration;
 use anyhow::Result;
 use kvfleet_e2e::{
     manifest,
-    namespace::{Namespace, PATIENCE},
+    namespace::{Namespace, TIMEOUT},
     probe::{self, Credentials, Probe},
     wait,
 };
 
-const SOON: Duration = Duration::from_secs(30);
+const EDIT_LIMIT: Duration = Duration::from_secs(30);
 
 /// covers row 138
 #[test]
 fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
-    let (storage, apps, stranger) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("stranger")?);
+    let (storage, apps, other) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("stranger")?);
     let label = |namespace: &Namespace, label: &str| namespace.kubectl(&["label", "namespace", &namespace.name, label]);
     let allowed = "  tenancy: {allowedNamespaces: {from: Selector, selector: {matchLabels: {kv: allowed}}}}";
     storage.apply(&manifest::cluster_with("prod", 1, allowed))?;
-    let tenant = manifest::guest("acme", &storage.name, "prod", "  deletionPolicy: Delete");
+    let tenant = manifest::remote_tenant("acme", &storage.name, "prod", "  deletionPolicy: Delete");
     // The older of the two, which would go first.
-    stranger.apply(&tenant)?;
-    let told = stranger.told("tenant/acme", "Accepted", "NamespaceNotAllowed", SOON)?;
-    assert!(told.message.contains("tenancy.allowedNamespaces"), "{told:?}");
+    other.apply(&tenant)?;
+    let condition = other.await_reason("tenant/acme", "Accepted", "NamespaceNotAllowed", EDIT_LIMIT)?;
+    assert!(condition.message.contains("tenancy.allowedNamespaces"), "{condition:?}");
     let probe = Probe::start(&storage)?;
     apps.apply(&tenant)?;
     label(&apps, "kv=allowed")?;
     apps.ready("tenant/acme")?;
     assert_eq!(apps.field("tenant/acme", ".status.clusterRef.namespace")?, storage.name);
     let acme = Credentials::of(&apps, "acme")?;
-    wait::until_true("the Service leads to the member", SOON, || {
+    wait::until_true("the Service leads to the member", EDIT_LIMIT, || {
         Ok(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status < 300)
     })?;
-    assert!(Credentials::of(&stranger, "acme").is_err());
-    assert_eq!(stranger.field("tenant/acme", ".status.endpoint")?, "");
+    assert!(Credentials::of(&other, "acme").is_err());
+    assert_eq!(other.field("tenant/acme", ".status.endpoint")?, "");
 
     label(&apps, "kv-")?;
-    let took = wait::until_true("suspended", SOON, || {
+    let took = wait::until_true("suspended", EDIT_LIMIT, || {
         Ok(probe.key(&acme, "GET", "kept", &[])?.code().as_deref() == Some("tenant-suspended"))
     })?;
     println!("suspended {took:?} after consent was withdrawn");
-    apps.told("tenant/acme", "Ready", "NamespaceNotAllowed", SOON)?;
+    apps.await_reason("tenant/acme", "Ready", "NamespaceNotAllowed", EDIT_LIMIT)?;
 
     // The name and the data of a suspended tenant are not to be had, and a rival's deletion does not destroy them.
-    label(&stranger, "kv=allowed")?;
-    let told = stranger.told("tenant/acme", "Accepted", "TenantNameTaken", SOON)?;
-    assert!(!told.message.contains(&apps.name), "{told:?}");
-    stranger.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;
+    label(&other, "kv=allowed")?;
+    let condition = other.await_reason("tenant/acme", "Accepted", "TenantNameTaken", EDIT_LIMIT)?;
+    assert!(!condition.message.contains(&apps.name), "{condition:?}");
+    other.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;
     storage.patch(
         "kvcluster/prod",
         r#"{"spec":{"tenancy":{"allowedNamespaces":{"from":"All","selector":null}}}}"#,
@@ -55,47 +55,47 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     apps.ready("tenant/acme")?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
 
-    stranger.apply(&tenant)?;
-    stranger.told("tenant/acme", "Accepted", "TenantNameTaken", SOON)?;
+    other.apply(&tenant)?;
+    other.await_reason("tenant/acme", "Accepted", "TenantNameTaken", EDIT_LIMIT)?;
     apps.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;
-    stranger.ready("tenant/acme")?;
-    assert_eq!(probe.key(&Credentials::of(&stranger, "acme")?, "GET", "kept", &[])?.status, 404);
+    other.ready("tenant/acme")?;
+    assert_eq!(probe.key(&Credentials::of(&other, "acme")?, "GET", "kept", &[])?.status, 404);
 
     storage.kubectl(&["delete", "kvcluster", "prod"])?;
-    stranger.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;
-    await_event(&stranger, "DataNotDeleted")
+    other.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;
+    await_event(&other, "DataNotDeleted")
 }
 
 /// covers row 139
 #[test]
 fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
     let namespace = Namespace::new("rotation")?;
-    let (probe, first) = probe::store(&namespace, "prod", 1, "")?;
+    let (probe, first) = probe::deploy(&namespace, "prod", 1, "")?;
     let status = |credentials: &Credentials| anyhow::Ok(probe.key(credentials, "GET", "kept", &[])?.status);
-    let after = |old: &Credentials| {
+    let await_new_token = |old: &Credentials| {
         let new = || Ok(Some(Credentials::of(&namespace, "acme")?).filter(|new| new.token != old.token));
-        wait::until("a new token", PATIENCE, new).map(|(new, _)| new)
+        wait::until("a new token", TIMEOUT, new).map(|(new, _)| new)
     };
     let edit = |spec: &str| namespace.patch("tenant/acme", &format!(r#"{{"spec":{spec}}}"#));
-    wait::until_true("the Service leads to the member", SOON, || {
+    wait::until_true("the Service leads to the member", EDIT_LIMIT, || {
         Ok(probe.key(&first, "PUT", "kept", &["--body-size", "2000"])?.status < 300)
     })?;
     assert_eq!(namespace.field("tenant/acme", ".status.quota.storage")?, "1Gi");
 
     edit(r#"{"credentials":{"rotateEvery":"20s"}}"#)?;
-    let second = after(&first)?;
+    let second = await_new_token(&first)?;
     assert_eq!((status(&first)?, status(&second)?), (200, 200));
     edit(r#"{"credentials":{"rotateEvery":null},"quota":{"storage":"1Ki"}}"#)?;
     await_event(&namespace, "QuotaBelowUse")?;
-    wait::until_true("the overlap ends", SOON, || Ok(status(&first)? == 401))?;
+    wait::until_true("the overlap ends", EDIT_LIMIT, || Ok(status(&first)? == 401))?;
     assert_eq!(status(&second)?, 200);
     assert_eq!(namespace.field("tenant/acme", ".status.usage.storagePercent")?, "195");
 
     // A leak can be stopped also while the Tenant is above a ceiling.
     namespace.patch("kvcluster/prod", r#"{"spec":{"tenancy":{"ceilings":{"quota":{"storage":"512"}}}}}"#)?;
-    namespace.told("tenant/acme", "Accepted", "ExceedsCeiling", SOON)?;
+    namespace.await_reason("tenant/acme", "Accepted", "ExceedsCeiling", EDIT_LIMIT)?;
     edit(r#"{"credentials":{"minGeneration":3}}"#)?;
-    let third = after(&second)?;
+    let third = await_new_token(&second)?;
     assert_eq!((status(&second)?, status(&third)?), (401, 200));
     assert_eq!(probe.tenant(&third, "GET", "usage", &[])?.json()?["storage"]["provisioned"], 1_024);
     Ok(())
@@ -103,7 +103,7 @@ fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
 
 fn await_event(namespace: &Namespace, reason: &str) -> Result<()> {
     let selector = format!("--field-selector=type=Warning,reason={reason}");
-    wait::until_true(reason, SOON, || {
+    wait::until_true(reason, EDIT_LIMIT, || {
         Ok(!namespace.kubectl(&["get", "events", &selector, "-o", "name"])?.is_empty())
     })
     .map(drop)

@@ -11,37 +11,37 @@ use kvfleet_e2e::{
 };
 
 /// Benchmark limit for a problem to appear in status, or to be repaired.
-const SOON: Duration = Duration::from_secs(20);
+const STATUS_LIMIT: Duration = Duration::from_secs(20);
 
 /// A Tenant may come before its cluster; two Tenants cannot have one name; a value above a ceiling is named; a foreign Secret is untouched;
 /// a deleted or edited credentials Secret is put back.
 /// covers row 14
 #[test]
-fn obstacles_are_named_and_credentials_put_back() -> Result<()> {
+fn problems_are_reported_and_credentials_are_restored() -> Result<()> {
     let namespace = Namespace::new("tenants")?;
     namespace.apply(&manifest::tenant("acme", "late", ""))?;
-    namespace.told("tenant/acme", "Accepted", "ClusterNotFound", SOON)?;
+    namespace.await_reason("tenant/acme", "Accepted", "ClusterNotFound", STATUS_LIMIT)?;
     assert!(!namespace.condition("tenant/acme", "Ready", "True")?);
     namespace.apply(&manifest::cluster_with("late", 1, "  tenancy: {ceilings: {quota: {storage: 1Gi}}}"))?;
     namespace.ready("tenant/acme")?;
 
     namespace.apply(&manifest::tenant("second", "late", "  tenantName: acme"))?;
-    namespace.told("tenant/second", "Accepted", "TenantNameTaken", SOON)?;
+    namespace.await_reason("tenant/second", "Accepted", "TenantNameTaken", STATUS_LIMIT)?;
     namespace.apply(&manifest::tenant("greedy", "late", "  quota: {storage: 2Gi}"))?;
-    namespace.told("tenant/greedy", "Accepted", "ExceedsCeiling", SOON)?;
+    namespace.await_reason("tenant/greedy", "Accepted", "ExceedsCeiling", STATUS_LIMIT)?;
 
     namespace.kubectl(&["create", "secret", "generic", "precious", "--from-literal=mine=yes"])?;
     namespace.apply(&manifest::tenant("clumsy", "late", "  credentials: {secretName: precious}"))?;
-    namespace.told("tenant/clumsy", "CredentialsReady", "SecretNotOwned", SOON)?;
+    namespace.await_reason("tenant/clumsy", "CredentialsReady", "SecretNotOwned", STATUS_LIMIT)?;
     let untouched = BTreeMap::from([("mine".to_owned(), "yes".to_owned())]);
     assert_eq!(namespace.secret("precious")?, untouched, "it is another's Secret");
 
     let token = Credentials::of(&namespace, "acme")?.token;
     namespace.kubectl(&["delete", "secret", "acme-kv-credentials"])?;
-    let again = wait::measured("the Secret is back", SOON, || Credentials::of(&namespace, "acme").map(Some))?;
-    assert_eq!(again.token, token, "equal inputs give an equal token");
+    let restored = wait::measured("the Secret is back", STATUS_LIMIT, || Credentials::of(&namespace, "acme").map(Some))?;
+    assert_eq!(restored.token, token, "equal inputs give an equal token");
     namespace.patch("secret/acme-kv-credentials", r#"{"stringData":{"token":"spoilt"}}"#)?;
-    wait::measured_true("the token is put back", SOON, || {
+    wait::measured_true("the token is put back", STATUS_LIMIT, || {
         Ok(Credentials::of(&namespace, "acme")?.token == token)
     })?;
     Ok(())
@@ -49,9 +49,9 @@ fn obstacles_are_named_and_credentials_put_back() -> Result<()> {
 
 /// A Tenant that goes keeps its data for a Tenant of the same name, and gives it up when its deletion policy says so.
 #[test]
-fn a_deleted_tenant_keeps_or_gives_up_its_data() -> Result<()> {
+fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     let namespace = Namespace::new("retain")?;
-    let (probe, acme) = probe::store(&namespace, "retain", 1, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "retain", 1, "")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
 
     namespace.kubectl(&["delete", "tenant", "acme", "--timeout=30s"])?;

@@ -11,13 +11,13 @@ use kvfleet_e2e::{
 /// the same as one that is another's.
 /// covers rows 14, 48, 104
 #[test]
-fn only_the_tenants_own_token_opens_it() -> Result<()> {
-    let (here, there) = (Namespace::new("tokens")?, Namespace::new("strangers")?);
-    there.apply(&manifest::store("tokens", 1, ""))?;
-    let (probe, acme) = probe::store(&here, "tokens", 1, "")?;
-    here.apply(&manifest::tenant("other", "tokens", ""))?;
-    here.ready("tenant/other")?;
-    there.ready("tenant/acme")?;
+fn only_the_tenants_own_token_grants_access() -> Result<()> {
+    let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("strangers")?);
+    other.apply(&manifest::store("tokens", 1, ""))?;
+    let (probe, acme) = probe::deploy(&namespace, "tokens", 1, "")?;
+    namespace.apply(&manifest::tenant("other", "tokens", ""))?;
+    namespace.ready("tenant/other")?;
+    other.ready("tenant/acme")?;
     assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "mine"])?.status, 201);
     let read = |tenant: &str, token: &str| {
         let endpoint = acme.endpoint.replace("/acme", tenant);
@@ -26,22 +26,22 @@ fn only_the_tenants_own_token_opens_it() -> Result<()> {
     };
     assert_eq!(read("/@me", &acme.token)?.body, "mine");
 
-    let none = probe.http("GET", &format!("{}/keys/k", acme.endpoint), &[])?;
-    none.assert_refused(401, "token-missing");
-    assert!(none.headers.contains_key("www-authenticate"));
+    let anonymous = probe.http("GET", &format!("{}/keys/k", acme.endpoint), &[])?;
+    anonymous.assert_rejected(401, "token-missing");
+    assert!(anonymous.headers.contains_key("www-authenticate"));
 
     let (signed, signature) = acme.token.rsplit_once('.').unwrap();
     let first = if signature.starts_with('A') { "B" } else { "A" };
     let forged = format!("{signed}.{first}{}", &signature[1..]);
     let unsigned = format!("eyJhbGciOiJub25lIiwidHlwIjoiSldUIn0.{}.", acme.token.split('.').nth(1).unwrap());
-    let foreign = Credentials::of(&there, "acme")?.token;
+    let foreign = Credentials::of(&other, "acme")?.token;
     for token in [forged.as_str(), unsigned.as_str(), foreign.as_str(), "nonsense"] {
-        read("/acme", token)?.assert_refused(401, "token-invalid");
+        read("/acme", token)?.assert_rejected(401, "token-invalid");
     }
 
     // A wrong and a missing tenant look the same.
-    read("/acme", &Credentials::of(&here, "other")?.token)?.assert_refused(403, "tenant-forbidden");
-    read("/nobody", &acme.token)?.assert_refused(403, "tenant-forbidden");
+    read("/acme", &Credentials::of(&namespace, "other")?.token)?.assert_rejected(403, "tenant-forbidden");
+    read("/nobody", &acme.token)?.assert_rejected(403, "tenant-forbidden");
     assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "mine");
     Ok(())
 }

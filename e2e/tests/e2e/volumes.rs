@@ -13,7 +13,7 @@ use kvfleet_e2e::{
 use serde_json::json;
 
 /// Long enough for five members on a busy machine, one after the other.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Two claims of five and their pods are deleted at once: the quorum is intact, and both members are replaced, one after the other.
 #[test]
@@ -21,7 +21,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     let namespace = Namespace::new("two-lost")?;
     let probe = Probe::start(&namespace)?;
     namespace.apply(&manifest::store("five", 5, ""))?;
-    wait::until_true("five members", PATIENCE, || namespace.condition("kvcluster/five", "Ready", "True"))?;
+    wait::until_true("five members", TIMEOUT, || namespace.condition("kvcluster/five", "Ready", "True"))?;
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
@@ -36,7 +36,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     for pod in &lost {
         namespace.kubectl(&["delete", "pod", pod, "--wait=false"])?;
     }
-    let (after, took) = wait::until("both members are other ones", PATIENCE, || {
+    let (after, took) = wait::until("both members are other ones", TIMEOUT, || {
         let voters = namespace.voters("five")?;
         let replaced = lost.iter().all(|pod| voters.get(*pod).is_some_and(|id| *id != before[*pod]));
         Ok(Some(voters).filter(|voters| replaced && voters.len() == 5))
@@ -47,7 +47,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     }
     namespace.ready("kvcluster/five")?;
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }
@@ -56,7 +56,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
 #[test]
 fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     let namespace = Namespace::new("damaged")?;
-    let (probe, acme) = probe::store(&namespace, "damaged", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "damaged", 3, "")?;
     let (before, primary) = (namespace.voters("damaged")?, namespace.primary("damaged")?);
     let pod = before.keys().find(|pod| **pod != primary).context("a follower")?;
     let volume = namespace.field(&format!("pvc/data-{pod}"), ".spec.volumeName")?;
@@ -69,33 +69,33 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
         &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo spoilt > \"$file\""),
     )?;
     namespace.kill(pod)?;
-    wait::until_true("another member votes in its place", PATIENCE, || {
+    wait::until_true("another member votes in its place", TIMEOUT, || {
         let is_new = namespace.voters("damaged")?.get(pod).is_some_and(|id| *id != before[pod]);
         Ok(is_new && namespace.condition("kvcluster/damaged", "Ready", "True")?)
     })?;
-    let told = namespace.kubectl(&["get", "events", "--field-selector=reason=Quarantined"])?;
-    assert!(told.contains(pod), "{told}");
+    let events = namespace.kubectl(&["get", "events", "--field-selector=reason=Quarantined"])?;
+    assert!(events.contains(pod), "{events}");
     load.end();
-    load.report()?.assert_sound();
+    load.report()?.assert_consistent();
     Ok(())
 }
 
 /// The KvCluster of a group of three is deleted and applied again with one replica: the group is found again, whole, and then scaled.
 #[test]
-fn a_cluster_made_again_with_fewer_replicas_has_its_data() -> Result<()> {
+fn cluster_recreated_with_fewer_replicas_keeps_its_data() -> Result<()> {
     let namespace = Namespace::new("fewer")?;
-    let (probe, acme) = probe::store(&namespace, "fewer", 3, "")?;
+    let (probe, acme) = probe::deploy(&namespace, "fewer", 3, "")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     namespace.kubectl(&["delete", "kvcluster", "fewer", "--timeout=60s"])?;
-    wait::until_true("its objects are gone", PATIENCE, || {
+    wait::until_true("its objects are gone", TIMEOUT, || {
         // The Secrets of the authority and of the tokens' key stay with the volumes.
         let kinds = "statefulsets,services,pods";
-        let left = namespace.kubectl(&["get", kinds, "-l", "app.kubernetes.io/instance=fewer", "-o", "name"])?;
-        Ok(left.trim().is_empty())
+        let remaining = namespace.kubectl(&["get", kinds, "-l", "app.kubernetes.io/instance=fewer", "-o", "name"])?;
+        Ok(remaining.trim().is_empty())
     })?;
 
     namespace.apply(&manifest::cluster("fewer", 1))?;
-    wait::until_true("one member that has the data", PATIENCE, || {
+    wait::until_true("one member that has the data", TIMEOUT, || {
         assert_ne!(namespace.reason("kvcluster/fewer", "Degraded")?, "FormationLost");
         Ok(namespace.condition("kvcluster/fewer", "Ready", "True")? && namespace.voters("fewer")?.len() == 1)
     })?;
@@ -107,7 +107,7 @@ fn a_cluster_made_again_with_fewer_replicas_has_its_data() -> Result<()> {
 
 /// A user's copy of a claim, with its labels, outlives a KvCluster whose volumes go with it.
 #[test]
-fn a_copy_of_a_claim_is_its_owner_s() -> Result<()> {
+fn copied_claim_is_not_adopted_or_deleted() -> Result<()> {
     let namespace = Namespace::new("copy")?;
     namespace.apply(&manifest::cluster("copied", 1))?;
     namespace.ready("kvcluster/copied")?;
@@ -118,22 +118,22 @@ fn a_copy_of_a_claim_is_its_owner_s() -> Result<()> {
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "256Mi" } } },
     });
     namespace.apply(&copy.to_string())?;
-    let goes = r#"{"spec":{"storage":{"retention":{"whenDeleted":"Delete"}}}}"#;
-    namespace.patch("kvcluster/copied", goes)?;
-    wait::until_true("the cluster owns its claim", PATIENCE, || {
+    let delete_policy = r#"{"spec":{"storage":{"retention":{"whenDeleted":"Delete"}}}}"#;
+    namespace.patch("kvcluster/copied", delete_policy)?;
+    wait::until_true("the cluster owns its claim", TIMEOUT, || {
         Ok(!namespace.field("pvc/data-copied-s0-0", ".metadata.ownerReferences")?.is_empty())
     })?;
     namespace.kubectl(&["delete", "kvcluster", "copied", "--timeout=60s"])?;
-    wait::until_true("its claim is gone", PATIENCE, || {
+    wait::until_true("its claim is gone", TIMEOUT, || {
         Ok(!namespace.kubectl(&["get", "pvc", "-o", "name"])?.contains("data-copied-s0-0"))
     })?;
-    let left = namespace.json(&["get", "pvc", "backup-0"])?;
-    for taken in [
+    let backup = namespace.json(&["get", "pvc", "backup-0"])?;
+    for pointer in [
         "/metadata/ownerReferences",
         "/metadata/annotations/kvfleet.dev~1formed",
         "/metadata/deletionTimestamp",
     ] {
-        assert_eq!(left.pointer(taken), None, "{taken}");
+        assert_eq!(backup.pointer(pointer), None, "{pointer}");
     }
     Ok(())
 }

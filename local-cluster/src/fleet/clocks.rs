@@ -16,23 +16,23 @@ pub(super) fn prepare(directory: &Path, members: usize) -> Result<()> {
     let library = directory.join(LIBRARY);
     let [library, source] = [&library, &source].map(|path| path.display().to_string());
     tool::run("cc", &["-O1", "-Wall", "-shared", "-fPIC", "-o", &library, &source, "-ldl"])?;
-    (0..members).try_for_each(|number| set(directory, number, 0))
+    (0..members).try_for_each(|index| set_offset(directory, index, 0))
 }
 
 /// What a member's process is started with.
-pub(super) fn environment(directory: &Path, number: usize) -> [(&'static str, String); 2] {
+pub(super) fn environment(directory: &Path, index: usize) -> [(&'static str, String); 2] {
     [
         ("LD_PRELOAD", directory.join(LIBRARY).display().to_string()),
-        ("KVFLEET_CLOCK", file(directory, number)),
+        ("KVFLEET_CLOCK", offset_file(directory, index)),
     ]
 }
 
-fn file(directory: &Path, number: usize) -> String {
-    directory.join(format!("{}.clock", member_name(number))).display().to_string()
+fn offset_file(directory: &Path, index: usize) -> String {
+    directory.join(format!("{}.clock", member_name(index))).display().to_string()
 }
 
-fn set(directory: &Path, number: usize, ahead_ms: i64) -> Result<()> {
-    let path = file(directory, number);
+fn set_offset(directory: &Path, index: usize, ahead_ms: i64) -> Result<()> {
+    let path = offset_file(directory, index);
     // Never cut short: the process has it mapped.
     let file = std::fs::OpenOptions::new().write(true).create(true).truncate(false).open(&path);
     let written = file.and_then(|file| file.write_all_at(&ahead_ms.to_ne_bytes(), 0));
@@ -44,7 +44,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn set_clock(&self, number: usize, ahead_ms: i64) -> Result<()> {
-        set(&self.directory, number, ahead_ms)
+    pub fn set_clock(&self, index: usize, ahead_ms: i64) -> Result<()> {
+        set_offset(&self.directory, index, ahead_ms)
     }
 }

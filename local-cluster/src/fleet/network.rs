@@ -36,13 +36,13 @@ impl Network {
             members,
         };
         // From here on the drop takes away what was made.
-        network.make().context("a network for the fleet (this needs root)")?;
+        network.create().context("a network for the fleet (this needs root)")?;
         Ok(network)
     }
 
-    fn make(&self) -> Result<()> {
+    fn create(&self) -> Result<()> {
         let hub = self.hub();
-        let outside = self.outside();
+        let host_link = self.host_link();
         let ip = |line: String| tool::run("ip", &line.split(' ').collect::<Vec<_>>());
         // Not `ip -n`: it copies the mount namespace, and the copy would keep another fleet's volume mounted across a power cut.
         let ip_in = |namespace: &str, line: &str| {
@@ -52,43 +52,43 @@ impl Network {
         ip(format!("netns add {hub}"))?;
         ip_in(&hub, "link add bridge type bridge")?;
         ip_in(&hub, "link set bridge up")?;
-        ip(format!("link add {outside} type veth peer name outside netns {hub}"))?;
+        ip(format!("link add {host_link} type veth peer name outside netns {hub}"))?;
         ip_in(&hub, "link set outside master bridge up")?;
         let [a, b, c] = self.subnet;
-        ip(format!("addr add {a}.{b}.{c}.1/24 dev {outside}"))?;
-        ip(format!("link set {outside} up"))?;
-        for number in 0..self.members {
-            let namespace = self.namespace(number);
+        ip(format!("addr add {a}.{b}.{c}.1/24 dev {host_link}"))?;
+        ip(format!("link set {host_link} up"))?;
+        for index in 0..self.members {
+            let namespace = self.namespace(index);
             ip(format!("netns add {namespace}"))?;
-            ip_in(&namespace, &format!("link add eth0 type veth peer name member{number} netns {hub}"))?;
-            ip_in(&hub, &format!("link set member{number} master bridge up"))?;
-            ip_in(&namespace, &format!("addr add {}/24 dev eth0", self.address(number)))?;
+            ip_in(&namespace, &format!("link add eth0 type veth peer name member{index} netns {hub}"))?;
+            ip_in(&hub, &format!("link set member{index} master bridge up"))?;
+            ip_in(&namespace, &format!("addr add {}/24 dev eth0", self.address(index)))?;
             ip_in(&namespace, "link set eth0 up")?;
             ip_in(&namespace, "link set lo up")?;
-            self.nft(number, "add table ip cut")?;
-            self.nft(number, "add set ip cut senders { type ipv4_addr; }")?;
-            self.nft(number, "add chain ip cut input { type filter hook input priority 0; }")?;
-            self.nft(number, "add rule ip cut input ip saddr @senders drop")?;
+            self.nft(index, "add table ip cut")?;
+            self.nft(index, "add set ip cut senders { type ipv4_addr; }")?;
+            self.nft(index, "add chain ip cut input { type filter hook input priority 0; }")?;
+            self.nft(index, "add rule ip cut input ip saddr @senders drop")?;
         }
         Ok(())
     }
 
     /// The address of a member.
-    pub fn address(&self, number: usize) -> Ipv4Addr {
+    pub fn address(&self, index: usize) -> Ipv4Addr {
         let [a, b, c] = self.subnet;
-        Ipv4Addr::new(a, b, c, u8::try_from(number).unwrap_or(200) + 11)
+        Ipv4Addr::new(a, b, c, u8::try_from(index).unwrap_or(200) + 11)
     }
 
     /// The network namespace of a member, as a path for `nsenter --net=`.
-    pub(super) fn path(&self, number: usize) -> String {
-        format!("/run/netns/{}", self.namespace(number))
+    pub(super) fn namespace_path(&self, index: usize) -> String {
+        format!("/run/netns/{}", self.namespace(index))
     }
 
     /// Drops every packet on the way from one member to another, in that direction.
     ///
     /// # Errors
     /// When `nft` fails.
-    pub fn cut(&self, from: usize, to: usize) -> Result<()> {
+    pub fn block(&self, from: usize, to: usize) -> Result<()> {
         self.nft(to, &format!("add element ip cut senders {{ {} }}", self.address(from)))
     }
 
@@ -96,10 +96,10 @@ impl Network {
     ///
     /// # Errors
     /// When `nft` fails.
-    pub fn isolate(&self, number: usize) -> Result<()> {
-        for other in (0..self.members).filter(|other| *other != number) {
-            self.cut(number, other)?;
-            self.cut(other, number)?;
+    pub fn isolate(&self, index: usize) -> Result<()> {
+        for other in (0..self.members).filter(|other| *other != index) {
+            self.block(index, other)?;
+            self.block(other, index)?;
         }
         Ok(())
     }
@@ -109,11 +109,11 @@ impl Network {
     /// # Errors
     /// When `nft` fails.
     pub fn heal(&self) -> Result<()> {
-        (0..self.members).try_for_each(|number| self.nft(number, "flush set ip cut senders"))
+        (0..self.members).try_for_each(|index| self.nft(index, "flush set ip cut senders"))
     }
 
-    fn nft(&self, number: usize, rule: &str) -> Result<()> {
-        let net = format!("--net={}", self.path(number));
+    fn nft(&self, index: usize, rule: &str) -> Result<()> {
+        let net = format!("--net={}", self.namespace_path(index));
         tool::run("nsenter", &[&net, "nft", rule]).map(drop)
     }
 
@@ -121,33 +121,33 @@ impl Network {
         format!("{}hub", self.name)
     }
 
-    fn outside(&self) -> String {
+    fn host_link(&self) -> String {
         format!("{}out", self.name)
     }
 
-    fn namespace(&self, number: usize) -> String {
-        format!("{}m{number}", self.name)
+    fn namespace(&self, index: usize) -> String {
+        format!("{}m{index}", self.name)
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
         // The veth pairs go with the namespaces.
-        let names = (0..self.members).map(|number| self.namespace(number)).chain([self.hub()]);
+        let names = (0..self.members).map(|index| self.namespace(index)).chain([self.hub()]);
         for name in names.filter(|name| std::path::Path::new("/run/netns").join(name).exists()) {
-            tool::attempt("ip", &["netns", "delete", &name]);
+            tool::run_or_warn("ip", &["netns", "delete", &name]);
         }
     }
 }
 
 /// A /24 of 10.0.0.0/8 that no interface of this machine is in.
 fn free_subnet() -> Result<[u8; 3]> {
-    let taken = tool::run("ip", &["-4", "-oneline", "address"])?;
+    let addresses = tool::run("ip", &["-4", "-oneline", "address"])?;
     let first = std::process::id() % 250;
     for step in 0..250_u32 {
         for second in [201_u8, 202, 203] {
             let third = u8::try_from((first + step) % 250).unwrap_or(0);
-            if !taken.contains(&format!(" 10.{second}.{third}.")) {
+            if !addresses.contains(&format!(" 10.{second}.{third}.")) {
                 return Ok([10, second, third]);
             }
         }

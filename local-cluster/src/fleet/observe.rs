@@ -10,22 +10,22 @@ pub use kvfleet_api::record::Consistency;
 use kvfleet_client::without_trust;
 use serde_json::Value;
 
-use super::{Fleet, PATIENCE, TENANT};
+use super::{Fleet, TENANT, TIMEOUT};
 use crate::wait;
 
 /// A member that does not answer within this time is treated as one that cannot.
-const QUESTION: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A page of a thousand records.
-const PAGE: Duration = Duration::from_secs(10);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a member's metrics say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct MemberMetrics {
     /// Its term.
     pub term: u64,
     /// Whether it holds itself for the leader.
-    pub leads: bool,
+    pub is_leader: bool,
     /// Whether it is ready.
     pub ready: bool,
     /// Whether it has set itself apart because it cannot vouch for its data.
@@ -43,7 +43,7 @@ pub struct Standing {
 }
 
 /// An HTTP client to be completed with timeouts.
-pub(super) fn builder() -> Result<reqwest::ClientBuilder> {
+pub(super) fn client_builder() -> Result<reqwest::ClientBuilder> {
     Ok(reqwest::Client::builder()
         .tls_backend_preconfigured(without_trust()?)
         .no_proxy()
@@ -53,40 +53,40 @@ pub(super) fn builder() -> Result<reqwest::ClientBuilder> {
 
 /// The client of the questions of this file.
 pub(super) fn client() -> Result<reqwest::Client> {
-    Ok(builder()?.timeout(QUESTION).build()?)
+    Ok(client_builder()?.timeout(REQUEST_TIMEOUT).build()?)
 }
 
 impl Fleet {
     /// What a member says of itself; none while it says nothing.
-    pub async fn standing(&self, number: usize) -> Option<Standing> {
-        let url = format!("http://{}:9090/metrics", self.network.address(number));
+    pub async fn metrics(&self, index: usize) -> Option<MemberMetrics> {
+        let url = format!("http://{}:9090/metrics", self.network.address(index));
         let text = self.http.get(url).send().await.ok()?.text().await.ok()?;
-        let figure = |name: &str| {
+        let metric = |name: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             line.and_then(|value| value.trim().parse::<u64>().ok()).unwrap_or(0)
         };
-        Some(Standing {
-            term: figure("kvfleet_raft_term"),
-            leads: figure("kvfleet_raft_is_leader") == 1,
-            ready: figure("kvfleet_ready") == 1,
-            quarantined: figure("kvfleet_quarantined") == 1,
-            last_log_index: figure("kvfleet_raft_last_log_index"),
-            applied_index: figure("kvfleet_raft_applied_index"),
-            purged_index: figure("kvfleet_raft_purged_index"),
-            snapshots_sent: figure("kvfleet_snapshots_sent_total"),
-            digest: (figure("kvfleet_state_digest_index"), figure("kvfleet_state_digest")),
+        Some(MemberMetrics {
+            term: metric("kvfleet_raft_term"),
+            is_leader: metric("kvfleet_raft_is_leader") == 1,
+            ready: metric("kvfleet_ready") == 1,
+            quarantined: metric("kvfleet_quarantined") == 1,
+            last_log_index: metric("kvfleet_raft_last_log_index"),
+            applied_index: metric("kvfleet_raft_applied_index"),
+            purged_index: metric("kvfleet_raft_purged_index"),
+            snapshots_sent: metric("kvfleet_snapshots_sent_total"),
+            digest: (metric("kvfleet_state_digest_index"), metric("kvfleet_state_digest")),
         })
     }
 
     /// The number of the leader of the highest term, if one is known now.
-    pub async fn leader_now(&self) -> Option<usize> {
-        let mut found = None;
-        for number in 0..self.size() {
-            if let Some(standing) = self.standing(number).await.filter(|standing| standing.leads) {
-                found = found.max(Some((standing.term, number)));
+    pub async fn current_leader(&self) -> Option<usize> {
+        let mut highest = None;
+        for index in 0..self.size() {
+            if let Some(metrics) = self.metrics(index).await.filter(|metrics| metrics.is_leader) {
+                highest = highest.max(Some((metrics.term, index)));
             }
         }
-        found.map(|(_, number)| number)
+        highest.map(|(_, index)| index)
     }
 
     /// The number of the leader, as soon as there is one.
@@ -94,16 +94,16 @@ impl Fleet {
     /// # Errors
     /// When none comes.
     pub async fn leader(&self) -> Result<usize> {
-        wait::until(PATIENCE, async || self.leader_now().await.context("there is no leader")).await
+        wait::until(TIMEOUT, async || self.current_leader().await.context("there is no leader")).await
     }
 
     /// Waits until another member than this leads.
     ///
     /// # Errors
     /// When none does within `limit`.
-    pub async fn another_leads(&self, old: usize, limit: Duration) -> Result<()> {
+    pub async fn wait_for_new_leader(&self, old: usize, limit: Duration) -> Result<()> {
         wait::until(limit, async || {
-            let other = self.leader_now().await.is_some_and(|now| now != old);
+            let other = self.current_leader().await.is_some_and(|leader| leader != old);
             other.then_some(()).with_context(|| format!("member {old} still leads, or none"))
         })
         .await
@@ -113,28 +113,28 @@ impl Fleet {
     ///
     /// # Errors
     /// When it ends, or is not ready in time.
-    pub async fn ready(&mut self, number: usize) -> Result<Duration> {
-        let begun = Instant::now();
-        while self.standing(number).await.is_none_or(|standing| !standing.ready) {
-            let member = self.member(number);
-            member.runs()?;
+    pub async fn wait_ready(&mut self, index: usize) -> Result<Duration> {
+        let started = Instant::now();
+        while self.metrics(index).await.is_none_or(|metrics| !metrics.ready) {
+            let member = self.member(index);
+            member.ensure_running()?;
             ensure!(
-                begun.elapsed() < PATIENCE,
-                "member {} is not ready within {PATIENCE:?}",
+                started.elapsed() < TIMEOUT,
+                "member {} is not ready within {TIMEOUT:?}",
                 member.name
             );
-            tokio::time::sleep(wait::PAUSE).await;
+            tokio::time::sleep(wait::POLL_INTERVAL).await;
         }
-        Ok(begun.elapsed())
+        Ok(started.elapsed())
     }
 
     /// Waits until every member is ready.
     ///
     /// # Errors
     /// When one is not, in time.
-    pub async fn all_ready(&mut self) -> Result<()> {
-        for number in 0..self.size() {
-            self.ready(number).await?;
+    pub async fn wait_all_ready(&mut self) -> Result<()> {
+        for index in 0..self.size() {
+            self.wait_ready(index).await?;
         }
         Ok(())
     }
@@ -144,20 +144,20 @@ impl Fleet {
     /// # Errors
     /// When they do not within `limit`: with the first difference.
     pub async fn converge(&self, prefix: &str, limit: Duration) -> Result<Duration> {
-        let begun = Instant::now();
-        let agreed = wait::until(limit, async || self.agree(prefix).await).await;
-        agreed.context("the members do not agree")?;
-        Ok(begun.elapsed())
+        let started = Instant::now();
+        let result = wait::until(limit, async || self.compare_records(prefix).await).await;
+        result.context("the members do not agree")?;
+        Ok(started.elapsed())
     }
 
-    async fn agree(&self, prefix: &str) -> Result<()> {
+    async fn compare_records(&self, prefix: &str) -> Result<()> {
         let first = self.records(0, prefix, Consistency::Any).await?;
-        for number in 1..self.size() {
-            let other = self.records(number, prefix, Consistency::Any).await?;
+        for index in 1..self.size() {
+            let other = self.records(index, prefix, Consistency::Any).await?;
             let mut keys = first.keys().chain(other.keys());
             if let Some(key) = keys.find(|key| first.get(*key) != other.get(*key)) {
                 let show = |records: &BTreeMap<String, Value>| records.get(key).map_or_else(|| "absent".to_owned(), Value::to_string);
-                bail!("{key} is {} at member 0 and {} at member {number}", show(&first), show(&other));
+                bail!("{key} is {} at member 0 and {} at member {index}", show(&first), show(&other));
             }
         }
         Ok(())
@@ -167,8 +167,8 @@ impl Fleet {
     ///
     /// # Errors
     /// When it does not answer, or refuses.
-    pub async fn values(&self, number: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, (String, u64)>> {
-        let records = self.records(number, prefix, consistency).await?;
+    pub async fn values(&self, index: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, (String, u64)>> {
+        let records = self.records(index, prefix, consistency).await?;
         let value = |(key, item): (String, Value)| {
             let value = item.get("value").and_then(Value::as_str).context("an item without a value")?;
             let revision = item.get("revision").and_then(Value::as_u64).context("an item without a revision")?;
@@ -181,7 +181,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When it does not answer, or refuses.
-    pub async fn records(&self, number: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, Value>> {
+    pub async fn records(&self, index: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, Value>> {
         let mut records = BTreeMap::new();
         let mut cursor = None::<String>;
         loop {
@@ -189,8 +189,8 @@ impl Fleet {
             if let Some(cursor) = &cursor {
                 query.push(("cursor", cursor));
             }
-            let url = format!("http://{}/api/v1/tenants/{TENANT}/keys", self.data_port(number));
-            let request = self.http.get(url).query(&query).bearer_auth(&self.token).timeout(PAGE);
+            let url = format!("http://{}/api/v1/tenants/{TENANT}/keys", self.data_port(index));
+            let request = self.http.get(url).query(&query).bearer_auth(&self.token).timeout(PAGE_TIMEOUT);
             let page: Value = request.send().await?.error_for_status()?.json().await?;
             for item in page.get("items").and_then(Value::as_array).context("a page without items")? {
                 let key = item.get("key").and_then(Value::as_str).context("an item without a key")?;

@@ -25,7 +25,7 @@ pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String> {
 }
 
 /// The same for what must not stop a clean-up: prints why it failed.
-pub(super) fn attempt(program: &str, arguments: &[&str]) {
+pub(super) fn run_or_warn(program: &str, arguments: &[&str]) {
     if let Err(error) = run(program, arguments) {
         eprintln!("left over: {error:#}");
     }

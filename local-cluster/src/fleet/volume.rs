@@ -20,7 +20,7 @@ static LOOP_DEVICES: Mutex<()> = Mutex::new(());
 #[derive(Debug)]
 pub struct Volume {
     /// The program that cuts its power.
-    power: String,
+    power_tool: String,
     device: String,
     /// Where it is mounted.
     mount: String,
@@ -33,10 +33,10 @@ impl Volume {
     /// When the caller is not root, or a tool fails.
     pub(super) fn new(folder: &Path, name: &str, bytes: u64) -> Result<Self> {
         let image = format!("{name}.img");
-        let [power, image, mount] = ["power", &image, name].map(|name| folder.join(name).display().to_string());
-        if !Path::new(&power).is_file() {
+        let [power_tool, image, mount] = ["power", &image, name].map(|name| folder.join(name).display().to_string());
+        if !Path::new(&power_tool).is_file() {
             let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/fleet/power.c");
-            tool::run("cc", &["-O1", "-Wall", "-o", &power, source])?;
+            tool::run("cc", &["-O1", "-Wall", "-o", &power_tool, source])?;
         }
         std::fs::create_dir_all(&mount)?;
         File::create(&image)?.set_len(bytes)?;
@@ -47,7 +47,7 @@ impl Volume {
             tool::run("losetup", &["--find", "--show", &image]).context("a loop device (this needs root)")?
         };
         let volume = Volume {
-            power,
+            power_tool,
             device: device.trim().to_owned(),
             mount,
         };
@@ -59,7 +59,7 @@ impl Volume {
     ///
     /// # Errors
     /// When it cannot.
-    pub fn write_back(&self) -> Result<()> {
+    pub fn sync(&self) -> Result<()> {
         tool::run("sync", &["--file-system", &self.mount]).map(drop)
     }
 
@@ -68,7 +68,7 @@ impl Volume {
     /// # Errors
     /// When the system call fails.
     pub fn cut_power(&self) -> Result<()> {
-        tool::run(&self.power, &[&self.mount]).map(drop)
+        tool::run(&self.power_tool, &[&self.mount]).map(drop)
     }
 
     /// Turns it on again: the journal is replayed. No process may have a file open.
@@ -105,18 +105,18 @@ impl Volume {
         let free: u64 = free.lines().last().unwrap_or_default().trim().parse().context("df")?;
         let length = free.checked_sub(leave);
         let length = length.with_context(|| format!("only {free} bytes are free in {}", self.mount))?;
-        tool::run("fallocate", &["--length", &length.to_string(), &self.filler()]).map(drop)
+        tool::run("fallocate", &["--length", &length.to_string(), &self.filler_path()]).map(drop)
     }
 
     /// Takes the file of [`Volume::fill`] away.
     ///
     /// # Errors
     /// When there is none.
-    pub fn make_room(&self) -> Result<()> {
-        Ok(std::fs::remove_file(self.filler())?)
+    pub fn remove_filler(&self) -> Result<()> {
+        Ok(std::fs::remove_file(self.filler_path())?)
     }
 
-    fn filler(&self) -> String {
+    fn filler_path(&self) -> String {
         format!("{}/filler", self.mount)
     }
 
@@ -131,8 +131,8 @@ impl Drop for Volume {
         // A frozen file system could not be unmounted. This fails when it is not frozen.
         let _ = self.thaw();
         if tool::run("mountpoint", &["-q", &self.mount]).is_ok() {
-            tool::attempt("umount", &[&self.mount]);
+            tool::run_or_warn("umount", &[&self.mount]);
         }
-        tool::attempt("losetup", &["--detach", &self.device]);
+        tool::run_or_warn("losetup", &["--detach", &self.device]);
     }
 }

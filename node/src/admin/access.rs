@@ -13,16 +13,16 @@ use crate::protocol::problem::Failure;
 
 /// Lets a request through when its caller may make it: any identity of the cluster reads, the operator writes.
 pub(super) async fn check(State(cluster): State<ClusterId>, request: Request, next: Next) -> Response {
-    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     match request.extensions().get::<Identity>() {
-        Some(caller) if caller.cluster == cluster && (reads || caller.role == Role::Operator) => next.run(request).await,
-        Some(caller) if caller.cluster == cluster => refuse("a member's certificate may only read here; use the operator's"),
-        Some(_) => refuse("the certificate is another cluster's; use one of this cluster"),
-        None => refuse("the connection has no certificate; use one of this cluster"),
+        Some(caller) if caller.cluster == cluster && (is_read || caller.role == Role::Operator) => next.run(request).await,
+        Some(caller) if caller.cluster == cluster => forbidden("a member's certificate may only read here; use the operator's"),
+        Some(_) => forbidden("the certificate is another cluster's; use one of this cluster"),
+        None => forbidden("the connection has no certificate; use one of this cluster"),
     }
 }
 
 /// The catalogue's code for "this identity may not": the admin port has no tenant to be forbidden, but one code per meaning.
-fn refuse(detail: &str) -> Response {
+fn forbidden(detail: &str) -> Response {
     Failure::new(Code::ScopeMissing, detail).into_response()
 }

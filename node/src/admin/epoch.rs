@@ -25,26 +25,26 @@ use tokio::sync::Mutex;
 
 use super::failure;
 use crate::{
-    data_dir::{known_epoch, remember_epoch},
+    data_dir::{load_epoch, save_epoch},
     protocol::problem::Failure,
 };
 
 /// How long a call waits for the disk. A full or slow disk must not keep the operator from the member that it has to repair.
-const STORE: Duration = Duration::from_millis(500);
+const PERSIST_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(super) struct Epoch {
+pub(super) struct EpochFence {
     highest: AtomicU64,
     /// What is on disk. Locked while the file is written.
     stored: Arc<Mutex<u64>>,
     directory: Arc<PathBuf>,
 }
 
-impl Epoch {
+impl EpochFence {
     pub(super) fn open(directory: &Arc<PathBuf>) -> Arc<Self> {
-        let known = known_epoch(directory);
-        Arc::new(Epoch {
-            highest: AtomicU64::new(known),
-            stored: Arc::new(Mutex::new(known)),
+        let epoch = load_epoch(directory);
+        Arc::new(EpochFence {
+            highest: AtomicU64::new(epoch),
+            stored: Arc::new(Mutex::new(epoch)),
             directory: Arc::clone(directory),
         })
     }
@@ -56,11 +56,11 @@ impl Epoch {
             return;
         };
         let directory = Arc::clone(&self.directory);
-        let storing = tokio::task::spawn_blocking(move || match remember_epoch(&directory, highest) {
+        let persist = tokio::task::spawn_blocking(move || match save_epoch(&directory, highest) {
             Ok(()) => *stored = highest,
             Err(error) => tracing::debug!(%error, "the operator's epoch is kept in memory only"),
         });
-        let _ = tokio::time::timeout(STORE, storing).await;
+        let _ = tokio::time::timeout(PERSIST_TIMEOUT, persist).await;
     }
 
     fn admit(&self, epoch: u64) -> Result<(), Failure> {
@@ -74,7 +74,7 @@ impl Epoch {
     }
 }
 
-pub(super) async fn check(State(state): State<Arc<Epoch>>, request: Request, next: Next) -> Response {
+pub(super) async fn check(State(state): State<Arc<EpochFence>>, request: Request, next: Next) -> Response {
     let caller = request.extensions().get::<Identity>();
     let is_operator = caller.is_some_and(|caller| caller.role == Role::Operator);
     let Some(header) = request.headers().get(EPOCH_HEADER).filter(|_| is_operator) else {
@@ -87,7 +87,7 @@ pub(super) async fn check(State(state): State<Arc<Epoch>>, request: Request, nex
     state.raise(epoch).await;
     let mut response = match request.method().is_safe() {
         true => next.run(request).await,
-        false => write(&state, epoch, request, next).await,
+        false => guard_write(&state, epoch, request, next).await,
     };
     response
         .headers_mut()
@@ -96,7 +96,7 @@ pub(super) async fn check(State(state): State<Arc<Epoch>>, request: Request, nex
 }
 
 /// The body is read first: its sender may have been frozen between head and body.
-async fn write(state: &Epoch, epoch: u64, request: Request, next: Next) -> Response {
+async fn guard_write(state: &EpochFence, epoch: u64, request: Request, next: Next) -> Response {
     let (head, body) = request.into_parts();
     let body = match Bytes::from_request(Request::from_parts(head.clone(), body), &()).await {
         Ok(body) => body,
@@ -112,15 +112,15 @@ async fn write(state: &Epoch, epoch: u64, request: Request, next: Next) -> Respo
 mod tests {
     use super::*;
 
-    fn member() -> (tempfile::TempDir, Arc<Epoch>) {
+    fn open_fence() -> (tempfile::TempDir, Arc<EpochFence>) {
         let directory = tempfile::tempdir().unwrap();
-        let epoch = Epoch::open(&Arc::new(directory.path().to_owned()));
+        let epoch = EpochFence::open(&Arc::new(directory.path().to_owned()));
         (directory, epoch)
     }
 
     #[tokio::test]
-    async fn an_earlier_operator_is_refused_even_when_the_disk_takes_nothing() {
-        let (directory, epoch) = member();
+    async fn stale_epoch_is_rejected_even_if_persisting_fails() {
+        let (directory, epoch) = open_fence();
         drop(directory);
         epoch.raise(7).await;
         epoch.raise(6).await;
@@ -128,10 +128,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_epoch_outlives_a_restart() {
-        let (_directory, epoch) = member();
+    async fn epoch_survives_restart() {
+        let (_directory, epoch) = open_fence();
         epoch.raise(7).await;
         drop(epoch.stored.lock().await);
-        assert_eq!(Epoch::open(&epoch.directory).highest.load(Ordering::Relaxed), 7);
+        assert_eq!(EpochFence::open(&epoch.directory).highest.load(Ordering::Relaxed), 7);
     }
 }

@@ -3,18 +3,18 @@
 use axum::{body::Bytes, extract::State, http::StatusCode};
 use kvfleet_api::admin::Fenced;
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
-    data_dir::remember_fenced,
+    data_dir::save_fenced,
     protocol::{json, problem::Failure},
 };
 
-pub(super) async fn put(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
+pub(super) async fn put(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
     let Fenced { fenced } = json::parse(&json::to_utf8(body)?)?;
     // In force before it is stored: a bad disk is a reason to fence a member.
     member.group.set_fenced(fenced);
     tracing::info!(fenced, "the member's fence was changed");
-    let stored = tokio::task::spawn_blocking(move || remember_fenced(&member.data_dir, fenced).map_err(|error| error.to_string())).await;
+    let stored = tokio::task::spawn_blocking(move || save_fenced(&member.data_dir, fenced).map_err(|error| error.to_string())).await;
     match stored.unwrap_or_else(|error| Err(error.to_string())) {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => Err(failure::internal(format!(

@@ -7,14 +7,14 @@ use axum::{
 };
 use kvfleet_api::{Code, admin::Initialize};
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
     protocol::{json, problem::Failure},
     raft::InitializeError,
 };
 
 /// Forms the group, on the bootstrap member and while it is blank; the same formation again is done already.
-pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
+pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
     let Initialize {
         cluster_id,
         bootstrap,
@@ -38,11 +38,11 @@ pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Res
     if let Some(position) = members.iter().position(|listed| !listed.voter) {
         return invalid(&format!("/members/{position}/voter"), "a group is formed of voters only");
     }
-    let repeated = members
+    let duplicate = members
         .iter()
         .enumerate()
-        .find(|(position, one)| members.iter().take(*position).any(|other| other.id == one.id));
-    if let Some((position, _)) = repeated {
+        .find(|(position, current)| members.iter().take(*position).any(|other| other.id == current.id));
+    if let Some((position, _)) = duplicate {
         return invalid(&format!("/members/{position}/id"), "each member has its own id");
     }
     match member.group.initialize(members).await {
@@ -54,21 +54,21 @@ pub(super) async fn initialize(State(member): State<Member>, body: Bytes) -> Res
 
 /// Hands leadership to a voter that has everything; answers when another leader is known. On a follower there is nothing to do.
 /// `?to=ID,ID` limits the choice. It is a query because members of earlier versions ignore one.
-pub(super) async fn transfer(State(member): State<Member>, RawQuery(query): RawQuery) -> Result<StatusCode, Failure> {
-    let named = query
+pub(super) async fn transfer(State(member): State<AdminContext>, RawQuery(query): RawQuery) -> Result<StatusCode, Failure> {
+    let targets = query
         .as_deref()
         .unwrap_or_default()
         .split('&')
         .find_map(|pair| pair.strip_prefix("to="));
-    let done = match named {
-        Some(named) => {
-            let voters: Result<Vec<u64>, _> = named.split(',').map(str::parse).collect();
+    let result = match targets {
+        Some(targets) => {
+            let voters: Result<Vec<u64>, _> = targets.split(',').map(str::parse).collect();
             let voters = voters.map_err(|_| Failure::new(Code::InvalidParameter, "`to` must be member ids, separated by commas"))?;
             member.group.transfer_leadership_to(&voters, member.deadline()).await
         }
         None => member.group.transfer_leadership(member.deadline()).await,
     };
-    match done {
+    match result {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(error) => Err(failure::conflict(error.to_string())),
     }

@@ -3,9 +3,9 @@
 use axum::{Json, extract::State};
 use kvfleet_api::admin::MemberReport;
 
-use super::member::{Member, storage_used};
+use super::context::{AdminContext, storage_used};
 
-pub(super) async fn report(State(member): State<Member>) -> Json<MemberReport> {
+pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberReport> {
     let status = member.group.status();
     let view = member.views.latest();
     Json(MemberReport {
@@ -27,13 +27,13 @@ pub(super) async fn report(State(member): State<Member>) -> Json<MemberReport> {
         trust: Some(member.tls.trust()),
         applied_index: view.applied().map(|applied| applied.index),
         applied_revision: view.revision(),
-        members: member.group.standings(),
+        members: member.group.member_statuses(),
         change: member.group.running_change(),
         level: view.applied().map(|_| view.level().0),
         level_held_by: member.group.level_held_by(),
         supported_levels: member.supported_levels(),
         storage_used: storage_used(&member.data_dir).await,
-        disk: member.group.disk_room(),
-        tenants: u64::try_from(view.served_tenants()).unwrap_or(u64::MAX),
+        disk: member.group.disk_headroom(),
+        tenants: u64::try_from(view.active_tenants()).unwrap_or(u64::MAX),
     })
 }

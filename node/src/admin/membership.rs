@@ -12,62 +12,62 @@ use kvfleet_api::{
     admin::{MemberAddress, MembersChanged, NewMember},
 };
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
     protocol::{json, problem::Failure},
-    raft::{Change, MembershipError, MembershipRefusal},
+    raft::{MemberChange, MembershipError, MembershipRefusal},
 };
 
 /// The longest name or address: a DNS name has 253 characters, a port six more.
-const TEXT: usize = 260;
+const MAX_TEXT_BYTES: usize = 260;
 
-type Answer = Result<(StatusCode, Json<MembersChanged>), Failure>;
+type ChangeResult = Result<(StatusCode, Json<MembersChanged>), Failure>;
 
 /// 202: it is a learner now, and catches up.
-pub(super) async fn add(State(member): State<Member>, body: Bytes) -> Answer {
-    let new = new_member(&body)?;
-    let (_, Json(mut changed)) = change(&member, Change::AddLearner(new)).await?;
+pub(super) async fn add(State(member): State<AdminContext>, body: Bytes) -> ChangeResult {
+    let new = parse_new_member(&body)?;
+    let (_, Json(mut changed)) = change(&member, MemberChange::AddLearner(new)).await?;
     if changed.done {
         changed.note = Some("it is a learner and catches up: GET /admin/members of the leader tells its lag; promote it then".to_owned());
     }
     Ok((StatusCode::ACCEPTED, Json(changed)))
 }
 
-pub(super) async fn promote(State(member): State<Member>, Path(id): Path<String>) -> Answer {
-    let id = parse(&id)?;
-    change(&member, Change::Promote { id }).await
+pub(super) async fn promote(State(member): State<AdminContext>, Path(id): Path<String>) -> ChangeResult {
+    let id = parse_id(&id)?;
+    change(&member, MemberChange::Promote { id }).await
 }
 
-pub(super) async fn remove(State(member): State<Member>, Path(id): Path<String>) -> Answer {
-    let id = parse(&id)?;
-    change(&member, Change::Remove { id }).await
+pub(super) async fn remove(State(member): State<AdminContext>, Path(id): Path<String>) -> ChangeResult {
+    let id = parse_id(&id)?;
+    change(&member, MemberChange::Remove { id }).await
 }
 
 /// 202 while the new member catches up.
-pub(super) async fn replace(State(member): State<Member>, Path(old): Path<String>, body: Bytes) -> Answer {
-    let old = parse(&old)?;
-    let new = new_member(&body)?;
-    change(&member, Change::Replace { old, new }).await
+pub(super) async fn replace(State(member): State<AdminContext>, Path(old): Path<String>, body: Bytes) -> ChangeResult {
+    let old = parse_id(&old)?;
+    let new = parse_new_member(&body)?;
+    change(&member, MemberChange::Replace { old, new }).await
 }
 
-async fn change(member: &Member, change: Change) -> Answer {
-    let running = match member.group.change_members(change, member.deadline()).await {
+async fn change(member: &AdminContext, change: MemberChange) -> ChangeResult {
+    let pending = match member.group.change_members(change, member.deadline()).await {
         Ok(()) => None,
         Err(MembershipError::StillRunning(progress)) => Some(progress),
-        Err(error) => return Err(failure(error)),
+        Err(error) => return Err(membership_failure(error)),
     };
     let voters = member.group.status().members.iter().filter(|member| member.voter).count();
-    let done = running.is_none();
+    let done = pending.is_none();
     let changed = MembersChanged {
         done,
         voters: u32::try_from(voters).unwrap_or(u32::MAX),
-        note: running.or_else(|| even(voters)),
+        note: pending.or_else(|| even_voters_note(voters)),
     };
     Ok((if done { StatusCode::OK } else { StatusCode::ACCEPTED }, Json(changed)))
 }
 
 /// An even number is a step on the way, not a place to stay.
-fn even(voters: usize) -> Option<String> {
+fn even_voters_note(voters: usize) -> Option<String> {
     (voters > 0 && voters.is_multiple_of(2)).then(|| {
         format!(
             "{voters} voters survive the loss of {}, as {} do: add or remove one more",
@@ -77,28 +77,28 @@ fn even(voters: usize) -> Option<String> {
     })
 }
 
-fn parse(id: &str) -> Result<u64, Failure> {
+fn parse_id(id: &str) -> Result<u64, Failure> {
     id.parse().map_err(|_| {
         let detail = format!("`{id}` is not a member id (a decimal number up to 2^64-1)");
         Failure::new(Code::InvalidParameter, detail).pointer("id")
     })
 }
 
-fn new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
+fn parse_new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
     let NewMember { id, name, peer } = json::parse(&json::to_utf8(body.clone())?)?;
-    let refuse = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, detail).pointer(pointer));
+    let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, detail).pointer(pointer));
     if id == 0 {
-        return refuse("/id", "no member has the id 0; GET /admin/members of the new member tells its own");
+        return invalid("/id", "no member has the id 0; GET /admin/members of the new member tells its own");
     }
-    if name.is_empty() || name.len() > TEXT {
-        return refuse("/name", "the name must have between 1 and 260 characters");
+    if name.is_empty() || name.len() > MAX_TEXT_BYTES {
+        return invalid("/name", "the name must have between 1 and 260 characters");
     }
     let port = peer
         .rsplit_once(':')
         .filter(|(host, _)| !host.is_empty())
         .map(|(_, port)| port.parse::<u16>());
-    if peer.len() > TEXT || !matches!(port, Some(Ok(_))) {
-        return refuse("/peer", "the address of its peer port must be host:port");
+    if peer.len() > MAX_TEXT_BYTES || !matches!(port, Some(Ok(_))) {
+        return invalid("/peer", "the address of its peer port must be host:port");
     }
     Ok(MemberAddress {
         id,
@@ -108,7 +108,7 @@ fn new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
     })
 }
 
-fn failure(error: MembershipError) -> Failure {
+fn membership_failure(error: MembershipError) -> Failure {
     match error {
         MembershipError::Refused { refusal, detail } => {
             let Failure(mut problem) = failure::conflict(detail);
@@ -134,18 +134,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_even_number_of_voters_is_remarked_on() {
-        assert_eq!(even(3), None);
+    fn even_voter_count_adds_a_note() {
+        assert_eq!(even_voters_note(3), None);
         assert_eq!(
-            even(4).as_deref(),
+            even_voters_note(4).as_deref(),
             Some("4 voters survive the loss of 1, as 3 do: add or remove one more")
         );
-        assert!(even(2).is_some_and(|note| note.contains("loss of 0, as 1 do")));
+        assert!(even_voters_note(2).is_some_and(|note| note.contains("loss of 0, as 1 do")));
     }
 
     #[test]
-    fn a_new_member_needs_an_id_a_name_and_an_address() {
-        let parsed = |text: &'static str| new_member(&Bytes::from_static(text.as_bytes()));
+    fn new_member_requires_id_name_and_address() {
+        let parsed = |text: &'static str| parse_new_member(&Bytes::from_static(text.as_bytes()));
         let member = parsed(r#"{"id": "18446744073709551615", "name": "m", "peer": "[::1]:7400"}"#).expect("a whole one");
         assert_eq!((member.id, member.voter), (u64::MAX, false));
         for (text, pointer) in [
@@ -160,7 +160,7 @@ mod tests {
             let Failure(problem) = parsed(text).expect_err(text);
             assert_eq!(problem.pointer.as_deref(), Some(pointer), "{text}");
         }
-        assert!(parse("x").is_err());
+        assert!(parse_id("x").is_err());
     }
 
     /// Every refusal is a conflict; those that pass with time may be tried again.
@@ -168,7 +168,7 @@ mod tests {
     fn refusals_are_conflicts() {
         for (refusal, retryable) in [(MembershipRefusal::NotCaughtUp, true), (MembershipRefusal::LastVoter, false)] {
             let detail = "why".to_owned();
-            let Failure(problem) = failure(MembershipError::Refused { refusal, detail });
+            let Failure(problem) = membership_failure(MembershipError::Refused { refusal, detail });
             assert_eq!((problem.status, problem.retryable), (409, retryable));
         }
     }

@@ -25,10 +25,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     access,
-    epoch::{self, Epoch},
+    context::storage_used,
+    epoch::{self, EpochFence},
     failure,
-    member::storage_used,
-    router::BODY_BYTES,
+    router::MAX_BODY_BYTES,
 };
 use crate::{
     data_dir::FORMAT,
@@ -42,7 +42,7 @@ pub type ReleaseReply = oneshot::Sender<Result<u64, String>>;
 
 /// A quarantined member. Cheap to clone.
 #[derive(Clone)]
-pub struct Quarantined {
+pub struct QuarantineContext {
     /// Its cluster.
     pub cluster: ClusterId,
     /// Its shard.
@@ -66,23 +66,23 @@ pub struct Quarantined {
 }
 
 /// Every request must carry a [`kvfleet_identity::Identity`] among its extensions.
-pub fn router(member: Quarantined) -> Router {
+pub fn router(member: QuarantineContext) -> Router {
     let cluster = member.cluster;
     Router::new()
         .route(path::MEMBERS, get(report))
         .route(path::STATS, get(stats))
         .route(path::METRICS, get(scrape))
         .route(path::RELEASE, post(release))
-        .fallback(refuse)
-        .method_not_allowed_fallback(refuse)
-        .layer(middleware::from_fn_with_state(Epoch::open(&member.data_dir), epoch::check))
-        .layer(DefaultBodyLimit::max(BODY_BYTES))
+        .fallback(reject)
+        .method_not_allowed_fallback(reject)
+        .layer(middleware::from_fn_with_state(EpochFence::open(&member.data_dir), epoch::check))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
-        .layer(middleware::map_response(problem::in_every_error))
+        .layer(middleware::map_response(problem::ensure_problem_body))
         .with_state(member)
 }
 
-async fn report(State(member): State<Quarantined>) -> Json<MemberReport> {
+async fn report(State(member): State<QuarantineContext>) -> Json<MemberReport> {
     Json(MemberReport {
         cluster_id: member.cluster.to_string(),
         shard: member.shard,
@@ -126,7 +126,7 @@ struct Stats {
     resident_memory: Option<u64>,
 }
 
-async fn stats(State(member): State<Quarantined>) -> Json<Stats> {
+async fn stats(State(member): State<QuarantineContext>) -> Json<Stats> {
     Json(Stats {
         format: FORMAT,
         version: env!("CARGO_PKG_VERSION"),
@@ -137,23 +137,23 @@ async fn stats(State(member): State<Quarantined>) -> Json<Stats> {
     })
 }
 
-async fn scrape(State(member): State<Quarantined>, headers: HeaderMap) -> Response {
+async fn scrape(State(member): State<QuarantineContext>, headers: HeaderMap) -> Response {
     metrics::render(&member.registry, &headers)
 }
 
 /// Asks the leader whether the data may be put aside, and does so if it may; then the member starts as a new one.
-async fn release(State(member): State<Quarantined>) -> Result<Json<Released>, Failure> {
+async fn release(State(member): State<QuarantineContext>) -> Result<Json<Released>, Failure> {
     let (reply, released) = oneshot::channel();
-    let gone = || failure::conflict("this member is being released already; ask GET /admin/members");
-    member.release.try_send(reply).map_err(|_| gone())?;
+    let in_progress = || failure::conflict("this member is being released already; ask GET /admin/members");
+    member.release.try_send(reply).map_err(|_| in_progress())?;
     match released.await {
         Ok(Ok(id)) => Ok(Json(Released { id })),
         Ok(Err(reason)) => Err(failure::conflict(format!("not released: {reason}"))),
-        Err(_) => Err(gone()),
+        Err(_) => Err(in_progress()),
     }
 }
 
-async fn refuse(State(member): State<Quarantined>) -> Failure {
+async fn reject(State(member): State<QuarantineContext>) -> Failure {
     let detail = format!(
         "this member is quarantined: {}; ask another member, and POST /admin/release here to have this one replaced",
         member.reason

@@ -6,22 +6,22 @@ use std::sync::Arc;
 use axum::{body::Bytes, extract::State, http::StatusCode};
 use kvfleet_api::{Code, admin::Rebuild};
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
-    data_dir::RebuildOrder,
+    data_dir::PendingRebuild,
     protocol::{json, problem::Failure},
 };
 
 /// Leaves room for every later term, also as a JSON number.
-const HIGHEST_TERM: u64 = 1 << 52;
+const MAX_TERM: u64 = 1 << 52;
 
-pub(super) async fn order(State(member): State<Member>, body: Bytes) -> Result<StatusCode, Failure> {
+pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
     let Rebuild {
         cluster_id,
         survivor,
         term,
     } = json::parse(&json::to_utf8(body)?)?;
-    if !(1..HIGHEST_TERM).contains(&term) || !term.is_multiple_of(Rebuild::TERM_STEP) {
+    if !(1..MAX_TERM).contains(&term) || !term.is_multiple_of(Rebuild::TERM_STEP) {
         let detail = "term must be the next multiple of 1000000000 above the term in GET /admin/members";
         return Err(Failure::new(Code::InvalidBody, detail).pointer("/term"));
     }
@@ -51,8 +51,8 @@ pub(super) async fn order(State(member): State<Member>, body: Bytes) -> Result<S
         ));
     }
     // One task, so that a caller that hangs up cannot leave an order that a much later start would find.
-    let (directory, ordered) = (Arc::clone(&member.data_dir), Arc::clone(&member.rebuild_ordered));
-    let written = tokio::task::spawn_blocking(move || RebuildOrder::write(&directory, term).map(|()| ordered.notify_one())).await;
+    let (directory, requested) = (Arc::clone(&member.data_dir), Arc::clone(&member.rebuild_requested));
+    let written = tokio::task::spawn_blocking(move || PendingRebuild::write(&directory, term).map(|()| requested.notify_one())).await;
     let written = written.map_err(|error| failure::internal(error.to_string()))?;
     written.map_err(|error| failure::internal(error.to_string()))?;
     tracing::warn!(

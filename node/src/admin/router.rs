@@ -12,10 +12,9 @@ use kvfleet_api::path::admin as path;
 
 use super::{
     access,
-    epoch::{self, Epoch},
-    failure, fenced, formation,
-    member::Member,
-    members, membership, rebuild, settings, shard, stats, tenants,
+    context::AdminContext,
+    epoch::{self, EpochFence},
+    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants,
 };
 use crate::{
     protocol::problem::{self, Failure},
@@ -23,10 +22,10 @@ use crate::{
 };
 
 /// The longest body of an admin call: a tenant's configuration is under 2 KiB.
-pub(super) const BODY_BYTES: usize = 64 << 10;
+pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 
 /// One router for production and tests. Every request must carry a [`kvfleet_identity::Identity`] among its extensions.
-pub fn router(member: Member) -> Router {
+pub fn router(member: AdminContext) -> Router {
     let cluster = member.identity.cluster;
     Router::new()
         .route(path::MEMBERS, get(members::report).post(membership::add))
@@ -34,9 +33,9 @@ pub fn router(member: Member) -> Router {
         .route(path::PROMOTE, post(membership::promote))
         .route(path::REPLACE, post(membership::replace))
         .route(path::INITIALIZE, post(formation::initialize))
-        .route(path::REBUILD, post(rebuild::order))
+        .route(path::REBUILD, post(rebuild::schedule))
         .route(path::TRANSFER, post(formation::transfer))
-        .route(path::RELEASE, post(refuse_release))
+        .route(path::RELEASE, post(reject_release))
         .route(path::FENCED, put(fenced::put))
         .route(path::TENANTS, get(tenants::list))
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
@@ -45,19 +44,19 @@ pub fn router(member: Member) -> Router {
         .route(path::METRICS, get(scrape))
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
-        .layer(middleware::from_fn_with_state(Epoch::open(&member.data_dir), epoch::check))
+        .layer(middleware::from_fn_with_state(EpochFence::open(&member.data_dir), epoch::check))
         .layer(middleware::map_request_with_state(member.identity.shard, shard::check))
-        .layer(DefaultBodyLimit::max(BODY_BYTES))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
-        .layer(middleware::map_response(problem::in_every_error))
+        .layer(middleware::map_response(problem::ensure_problem_body))
         .with_state(member)
 }
 
-async fn scrape(State(member): State<Member>, headers: HeaderMap) -> Response {
+async fn scrape(State(member): State<AdminContext>, headers: HeaderMap) -> Response {
     metrics::render(&member.registry, &headers)
 }
 
 /// There is nothing to release: only a quarantined member is.
-async fn refuse_release() -> Failure {
+async fn reject_release() -> Failure {
     failure::conflict("this member is not quarantined: its data stays where it is; to take it out of the group, remove it")
 }

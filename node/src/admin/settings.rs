@@ -3,30 +3,34 @@
 use axum::{body::Bytes, extract::State, http::HeaderMap, response::Response as Answer};
 use kvfleet_api::{Code, admin::Settings, v0_1};
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
     config::LogLevel,
-    protocol::{caller, json, problem::Failure},
+    protocol::{json, legacy_client, problem::Failure},
     state::{Command, Response},
 };
 
-pub(super) async fn read(State(member): State<Member>, headers: HeaderMap) -> Result<Answer, Failure> {
+pub(super) async fn read(State(member): State<AdminContext>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(caller::json(&headers, &point.view.settings_status(), v0_1::settings_response))
+    Ok(legacy_client::json(
+        &headers,
+        &point.view.settings_status(),
+        v0_1::settings_response,
+    ))
 }
 
-pub(super) async fn put(State(member): State<Member>, headers: HeaderMap, body: Bytes) -> Result<Answer, Failure> {
+pub(super) async fn put(State(member): State<AdminContext>, headers: HeaderMap, body: Bytes) -> Result<Answer, Failure> {
     let settings: Settings = json::parse(&json::to_utf8(body)?)?;
-    check(&settings)?;
+    validate(&settings)?;
     match member.group.propose(Command::PutSettings(settings), member.deadline()).await? {
-        Response::Settings(status) => Ok(caller::json(&headers, &*status, v0_1::settings_response)),
+        Response::Settings(status) => Ok(legacy_client::json(&headers, &*status, v0_1::settings_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
         other => Err(failure::internal(format!("settings were answered with {other:?}"))),
     }
 }
 
 /// What no member could obey is refused before it is in the log.
-fn check(settings: &Settings) -> Result<(), Failure> {
+fn validate(settings: &Settings) -> Result<(), Failure> {
     let Settings {
         generation: _,
         log_level,
@@ -41,7 +45,7 @@ fn check(settings: &Settings) -> Result<(), Failure> {
         history_retention_ms,
         long_poll_ms,
     } = settings;
-    let within = |value: u64, least: u64, most: u64| (least..=most).contains(&value);
+    let within = |value: u64, min: u64, max: u64| (min..=max).contains(&value);
     let checks = [
         (
             "logLevel",
@@ -86,7 +90,7 @@ fn check(settings: &Settings) -> Result<(), Failure> {
             "must be between 1000 and 300000",
         ),
     ];
-    match checks.into_iter().find(|(_, good, _)| !good) {
+    match checks.into_iter().find(|(_, valid, _)| !valid) {
         None => Ok(()),
         Some((field, _, remedy)) => Err(Failure::new(Code::InvalidBody, format!("{field} {remedy}")).pointer(format!("/{field}"))),
     }
@@ -97,9 +101,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_no_member_could_obey_is_refused() {
+    fn out_of_range_settings_are_rejected() {
         type Change = fn(&mut Settings);
-        check(&Settings::default()).expect("the defaults");
+        validate(&Settings::default()).expect("the defaults");
         let cases: [(&str, Change); 12] = [
             ("/logLevel", |settings| settings.log_level = "loud".into()),
             ("/sweepIntervalMs", |settings| settings.sweep_interval_ms = 0),
@@ -117,7 +121,7 @@ mod tests {
         for (pointer, change) in cases {
             let mut settings = Settings::default();
             change(&mut settings);
-            assert_eq!(check(&settings).expect_err(pointer).0.pointer.as_deref(), Some(pointer));
+            assert_eq!(validate(&settings).expect_err(pointer).0.pointer.as_deref(), Some(pointer));
         }
     }
 }

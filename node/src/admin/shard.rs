@@ -5,15 +5,15 @@ use kvfleet_api::{Code, admin::SHARD_HEADER, error::Outcome};
 
 use crate::protocol::problem::Failure;
 
-pub(super) async fn check(State(own): State<u32>, request: Request) -> Result<Request, Failure> {
+pub(super) async fn check(State(shard): State<u32>, request: Request) -> Result<Request, Failure> {
     if request
         .headers()
         .get(SHARD_HEADER)
-        .is_none_or(|meant| *meant == own.to_string().as_str())
+        .is_none_or(|target| *target == shard.to_string().as_str())
     {
         return Ok(request);
     }
-    let detail = format!("this member is of shard {own}, not of the one in KV-Shard; ask another address");
+    let detail = format!("this member is of shard {shard}, not of the one in KV-Shard; ask another address");
     Err(Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied))
 }
 
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_call_for_another_shard_is_refused() {
+    async fn request_for_another_shard_is_rejected() {
         for (name, value, passes) in [(SHARD_HEADER, "1", true), (SHARD_HEADER, "0", false), ("other", "0", true)] {
             let request = Request::builder().header(name, value).body("".into()).unwrap();
             assert_eq!(check(State(1), request).await.is_ok(), passes, "{name}: {value}");

@@ -4,7 +4,7 @@ use axum::{Json, extract::State};
 use kvfleet_api::admin::LevelRange;
 use serde::Serialize;
 
-use super::member::{Member, storage_used};
+use super::context::{AdminContext, storage_used};
 use crate::telemetry::metrics;
 
 /// The answer.
@@ -71,9 +71,9 @@ pub struct LogStats {
     pub waiting_for_space: bool,
 }
 
-pub(super) async fn read(State(member): State<Member>) -> Json<Stats> {
+pub(super) async fn read(State(member): State<AdminContext>) -> Json<Stats> {
     let log = member.log.metrics();
-    let snapshots = member.group.snapshots();
+    let snapshots = member.group.snapshot_counters();
     let view = member.views.latest();
     Json(Stats {
         format: member.identity.format,

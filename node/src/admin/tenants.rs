@@ -12,39 +12,39 @@ use kvfleet_api::{
     v0_1,
 };
 
-use super::{failure, member::Member};
+use super::{context::AdminContext, failure};
 use crate::{
     config::is_dns_label,
-    protocol::{caller, json, problem::Failure},
+    protocol::{json, legacy_client, problem::Failure},
     state::{Command, Response},
 };
 
 /// All tenants, released ones too, in the order of their names.
-pub(super) async fn list(State(member): State<Member>, headers: HeaderMap) -> Result<Answer, Failure> {
+pub(super) async fn list(State(member): State<AdminContext>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(caller::json(&headers, &point.view.tenants(), |all| {
+    Ok(legacy_client::json(&headers, &point.view.tenants(), |all| {
         all.iter().map(v0_1::tenant_response).collect()
     }))
 }
 
-pub(super) async fn read(State(member): State<Member>, Path(name): Path<String>, headers: HeaderMap) -> Result<Answer, Failure> {
+pub(super) async fn read(State(member): State<AdminContext>, Path(name): Path<String>, headers: HeaderMap) -> Result<Answer, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     match point.view.tenant_status(&name) {
-        Some(status) => Ok(caller::json(&headers, &status, v0_1::tenant_response)),
+        Some(status) => Ok(legacy_client::json(&headers, &status, v0_1::tenant_response)),
         None => Err(Failure::new(Code::RouteNotFound, format!("there is no tenant `{name}`"))),
     }
 }
 
 pub(super) async fn put(
-    State(member): State<Member>,
+    State(member): State<AdminContext>,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Answer, Failure> {
     let config: TenantConfig = json::parse(&json::to_utf8(body)?)?;
-    check(&name, &config)?;
+    validate(&name, &config)?;
     match member.group.propose(Command::PutTenant { name, config }, member.deadline()).await? {
-        Response::Tenant(status) => Ok(caller::json(&headers, &*status, v0_1::tenant_response)),
+        Response::Tenant(status) => Ok(legacy_client::json(&headers, &*status, v0_1::tenant_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
         other => Err(failure::internal(format!("a tenant was answered with {other:?}"))),
     }
@@ -52,19 +52,19 @@ pub(super) async fn put(
 
 /// `?mode=release|delete&uid=…`. Released: 200 with the status; deleted, or not there: 204.
 pub(super) async fn delete(
-    State(member): State<Member>,
+    State(member): State<AdminContext>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Answer, Failure> {
-    let (mode, uid) = deletion(query.as_deref().unwrap_or_default())?;
+    let (mode, uid) = parse_delete_query(query.as_deref().unwrap_or_default())?;
     let command = match mode {
         DeleteMode::Release => Command::ReleaseTenant { name, uid },
         DeleteMode::Delete => Command::DeleteTenant { name, uid },
     };
     match member.group.propose(command, member.deadline()).await? {
-        Response::Tenant(status) => Ok(caller::json(&headers, &*status, v0_1::tenant_response)),
-        Response::TenantGone { existed } => {
+        Response::Tenant(status) => Ok(legacy_client::json(&headers, &*status, v0_1::tenant_response)),
+        Response::TenantDeleted { existed } => {
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
@@ -72,26 +72,26 @@ pub(super) async fn delete(
     }
 }
 
-fn deletion(query: &str) -> Result<(DeleteMode, String), Failure> {
-    let refuse = |name: &str, detail: &str| Failure::new(Code::InvalidParameter, format!("{name}: {detail}")).pointer(name);
+fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
+    let invalid = |name: &str, detail: &str| Failure::new(Code::InvalidParameter, format!("{name}: {detail}")).pointer(name);
     let (mut mode, mut uid) = (None, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let value = percent_encoding::percent_decode_str(value)
             .decode_utf8()
-            .map_err(|_| refuse(name, "is not UTF-8"))?;
+            .map_err(|_| invalid(name, "is not UTF-8"))?;
         match (name, value.as_ref()) {
             ("mode", "release") => mode = Some(DeleteMode::Release),
             ("mode", "delete") => mode = Some(DeleteMode::Delete),
-            ("mode", _) => return Err(refuse("mode", "must be `release` (keep the data) or `delete` (destroy it)")),
-            ("uid", "") => return Err(refuse("uid", "must be the Tenant's uid")),
+            ("mode", _) => return Err(invalid("mode", "must be `release` (keep the data) or `delete` (destroy it)")),
+            ("uid", "") => return Err(invalid("uid", "must be the Tenant's uid")),
             ("uid", value) => uid = Some(value.to_owned()),
-            (other, _) => return Err(refuse(other, "is unknown; this call takes mode and uid")),
+            (other, _) => return Err(invalid(other, "is unknown; this call takes mode and uid")),
         }
     }
-    let mode = mode.ok_or_else(|| refuse("mode", "is required: `release` (keep the data) or `delete` (destroy it)"))?;
+    let mode = mode.ok_or_else(|| invalid("mode", "is required: `release` (keep the data) or `delete` (destroy it)"))?;
     let uid = uid.ok_or_else(|| {
-        refuse(
+        invalid(
             "uid",
             "is required: the Tenant's uid, so that a later Tenant of the same name is left alone",
         )
@@ -100,43 +100,43 @@ fn deletion(query: &str) -> Result<(DeleteMode, String), Failure> {
 }
 
 /// What no record could obey is refused before it is in the log. The operator has checked the same; it may be older than this member.
-fn check(name: &str, config: &TenantConfig) -> Result<(), Failure> {
-    let refuse = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
+fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
+    let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
     if !is_dns_label(name) {
         let detail = "a tenant's name is a DNS label: lower-case letters, digits and `-`, at most 63 characters";
         return Err(Failure::new(Code::InvalidParameter, detail));
     }
     if config.uid.is_empty() {
-        return refuse("/uid", "must not be empty");
+        return invalid("/uid", "must not be empty");
     }
     if config.owner.is_empty() {
-        return refuse("/owner", "must be `<namespace>/<name>` of the Tenant");
+        return invalid("/owner", "must be `<namespace>/<name>` of the Tenant");
     }
     if config.credential_generation == 0 {
-        return refuse("/credentialGeneration", "starts at 1");
+        return invalid("/credentialGeneration", "starts at 1");
     }
     let limits = &config.limits;
-    let time = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
+    let ttl_range = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
     if !(1..=bounds::KEY_LENGTH_MAX).contains(&limits.max_key_length) {
-        return refuse("/limits/maxKeyLength", "must be between 1 and 2048");
+        return invalid("/limits/maxKeyLength", "must be between 1 and 2048");
     }
     if limits.max_value_size > bounds::VALUE_SIZE_MAX {
-        return refuse("/limits/maxValueSize", "must be at most 8388608");
+        return invalid("/limits/maxValueSize", "must be at most 8388608");
     }
     if limits.max_metadata_size > bounds::METADATA_SIZE_MAX {
-        return refuse("/limits/maxMetadataSize", "must be at most 8192");
+        return invalid("/limits/maxMetadataSize", "must be at most 8192");
     }
     if !(1..=bounds::LIST_LENGTH_MAX).contains(&limits.max_list_length) {
-        return refuse("/limits/maxListLength", "must be between 1 and 100000");
+        return invalid("/limits/maxListLength", "must be between 1 and 100000");
     }
     if !(1..=bounds::FEEDS_MAX).contains(&limits.max_feeds) {
-        return refuse("/limits/maxFeeds", "must be between 1 and 1000");
+        return invalid("/limits/maxFeeds", "must be between 1 and 1000");
     }
     if !(1..=bounds::BATCH_OPERATIONS_MAX as u64).contains(&limits.max_batch_operations) {
-        return refuse("/limits/maxBatchOperations", "must be between 1 and 10000");
+        return invalid("/limits/maxBatchOperations", "must be between 1 and 10000");
     }
     if limits.max_batch_size > bounds::BATCH_BYTES_MAX {
-        return refuse("/limits/maxBatchSize", "must be at most 16777216");
+        return invalid("/limits/maxBatchSize", "must be at most 16777216");
     }
     let RateLimit {
         requests_per_second,
@@ -144,25 +144,25 @@ fn check(name: &str, config: &TenantConfig) -> Result<(), Failure> {
         bytes_per_second,
     } = limits.rate_limit;
     if !(1..=bounds::REQUESTS_MAX).contains(&requests_per_second) {
-        return refuse("/limits/rateLimit/requestsPerSecond", "must be between 1 and 1000000");
+        return invalid("/limits/rateLimit/requestsPerSecond", "must be between 1 and 1000000");
     }
     if !(1..=bounds::REQUESTS_MAX).contains(&burst) {
-        return refuse("/limits/rateLimit/burst", "must be between 1 and 1000000");
+        return invalid("/limits/rateLimit/burst", "must be between 1 and 1000000");
     }
     if bytes_per_second.is_some_and(|rate| !(bounds::BYTES_PER_SECOND_MIN..=bounds::BYTES_PER_SECOND_MAX).contains(&rate)) {
-        return refuse(
+        return invalid(
             "/limits/rateLimit/bytesPerSecond",
             "must be between 1 KiB and 1 TiB; leave it out for no limit",
         );
     }
-    if limits.ttl_default_ms.is_some_and(|ttl| !time.contains(&ttl)) {
-        return refuse("/limits/ttlDefaultMs", "must be between a second and ten years");
+    if limits.ttl_default_ms.is_some_and(|ttl| !ttl_range.contains(&ttl)) {
+        return invalid("/limits/ttlDefaultMs", "must be between a second and ten years");
     }
-    if limits.ttl_max_ms.is_some_and(|ttl| !time.contains(&ttl)) {
-        return refuse("/limits/ttlMaxMs", "must be between a second and ten years");
+    if limits.ttl_max_ms.is_some_and(|ttl| !ttl_range.contains(&ttl)) {
+        return invalid("/limits/ttlMaxMs", "must be between a second and ten years");
     }
     match (limits.ttl_default_ms, limits.ttl_max_ms) {
-        (Some(default), Some(max)) if default > max => refuse("/limits/ttlDefaultMs", "must be at most ttlMaxMs"),
+        (Some(default), Some(max)) if default > max => invalid("/limits/ttlDefaultMs", "must be at most ttlMaxMs"),
         _ => Ok(()),
     }
 }
@@ -172,12 +172,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deletion_says_what_and_whose() {
+    fn delete_requires_mode_and_uid() {
         assert_eq!(
-            deletion("mode=delete&uid=a%2Fb").expect("both"),
+            parse_delete_query("mode=delete&uid=a%2Fb").expect("both"),
             (DeleteMode::Delete, "a/b".to_owned())
         );
-        assert_eq!(deletion("uid=u&mode=release").expect("both"), (DeleteMode::Release, "u".to_owned()));
+        assert_eq!(
+            parse_delete_query("uid=u&mode=release").expect("both"),
+            (DeleteMode::Release, "u".to_owned())
+        );
         for (query, pointer) in [
             ("", "mode"),
             ("mode=delete", "uid"),
@@ -185,7 +188,11 @@ mod tests {
             ("mode=delete&uid=", "uid"),
             ("x=1", "x"),
         ] {
-            assert_eq!(deletion(query).expect_err(query).0.pointer.as_deref(), Some(pointer), "{query}");
+            assert_eq!(
+                parse_delete_query(query).expect_err(query).0.pointer.as_deref(),
+                Some(pointer),
+                "{query}"
+            );
         }
     }
 }

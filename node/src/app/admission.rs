@@ -14,18 +14,18 @@ use kvfleet_api::{
 };
 use tokio::time::Instant;
 
-use super::{failure, shared::App};
+use super::{failure, service::App};
 use crate::{
-    limits::rate::Way,
+    limits::rate::RateScope,
     protocol::problem::Failure,
     state::{Level, Refusal, ScanRange, Tenant, TenantId, View},
 };
 
 /// What stands for the token's own tenant in a path.
-const OWN: &str = "@me";
+const SELF_ALIAS: &str = "@me";
 
 /// Rows that one page looks at. Expired records count, which a sweep has not met yet: they are skipped, and there may be millions.
-const ROWS: usize = 10_000;
+const MAX_SCAN_ROWS: usize = 10_000;
 
 /// Who calls.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ pub struct Action<'a> {
 
 /// What a call costs the member at most, as far as that is known before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Estimate {
+pub struct CostEstimate {
     /// Bytes that come in.
     pub bytes_in: u64,
     /// Bytes that go out.
@@ -92,24 +92,24 @@ pub struct Estimate {
 #[derive(Clone, Debug)]
 pub struct Admission {
     tenant: Arc<Tenant>,
-    estimate: Estimate,
+    estimate: CostEstimate,
     /// Whether all members count requests.
-    is_counted: bool,
+    is_rate_limited: bool,
 }
 
 impl Verb {
-    fn writes(self) -> bool {
+    fn is_write(self) -> bool {
         matches!(self, Verb::Put | Verb::Delete)
     }
 
     fn scope(self) -> &'static str {
-        if self.writes() { "write" } else { "read" }
+        if self.is_write() { "write" } else { "read" }
     }
 }
 
 impl Principal {
     /// The tenant that the caller's credential is for, whether or not it still opens it.
-    pub fn claimed(&self) -> TenantId {
+    pub fn claimed_id(&self) -> TenantId {
         let Principal::Bearer(claims) = self;
         TenantId(claims.tid)
     }
@@ -120,13 +120,13 @@ impl Principal {
         &claims.sub
     }
 
-    fn has(&self, wanted: &str) -> bool {
+    fn has_scope(&self, required: &str) -> bool {
         let Principal::Bearer(claims) = self;
-        claims.scope.split(' ').any(|scope| scope == wanted)
+        claims.scope.split(' ').any(|scope| scope == required)
     }
 
     /// The tenant, if the credential is in force in this view.
-    fn tenant(&self, view: &View) -> Option<Arc<Tenant>> {
+    fn resolve_tenant(&self, view: &View) -> Option<Arc<Tenant>> {
         let Principal::Bearer(claims) = self;
         let tenant = view.tenant(&claims.sub)?;
         // The id, because a later tenant of the same name is another.
@@ -143,15 +143,15 @@ impl<'a> Action<'a> {
         Action { tenant, verb, keys, bytes }
     }
 
-    fn estimate(&self) -> Estimate {
-        let (bytes_in, bytes_out) = if self.verb.writes() { (self.bytes, 0) } else { (0, self.bytes) };
+    fn estimate(&self) -> CostEstimate {
+        let (bytes_in, bytes_out) = if self.verb.is_write() { (self.bytes, 0) } else { (0, self.bytes) };
         let rows = match self.keys {
             Keys::None => 0,
             Keys::One(_) => 1,
             Keys::Many(keys) => keys.len(),
-            Keys::Range(_) => ROWS,
+            Keys::Range(_) => MAX_SCAN_ROWS,
         };
-        Estimate { bytes_in, bytes_out, rows }
+        CostEstimate { bytes_in, bytes_out, rows }
     }
 }
 
@@ -162,7 +162,7 @@ impl Admission {
     }
 
     /// What it costs at most.
-    pub fn estimate(&self) -> Estimate {
+    pub fn estimate(&self) -> CostEstimate {
         self.estimate
     }
 }
@@ -175,8 +175,8 @@ impl App {
     /// `token-invalid`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`; or that of a read which was
     /// needed to be sure.
     pub async fn admit(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
-        let admission = self.let_in(principal, action, deadline).await?;
-        self.count(&admission, Way::Leader)?;
+        let admission = self.admit_uncounted(principal, action, deadline).await?;
+        self.count_request(&admission, RateScope::Leader)?;
         Ok(admission)
     }
 
@@ -185,27 +185,27 @@ impl App {
     /// # Errors
     /// As [`App::admit`], but for the rate.
     pub async fn admit_part(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
-        self.let_in(principal, action, deadline).await
+        self.admit_uncounted(principal, action, deadline).await
     }
 
     /// Counts a request before anything is done for it. Who is not let in counts for no tenant: an old token must not use up what its tenant may
     /// send.
-    pub(super) fn count(&self, admission: &Admission, way: Way) -> Result<(), Failure> {
-        if !admission.is_counted {
+    pub(super) fn count_request(&self, admission: &Admission, scope: RateScope) -> Result<(), Failure> {
+        if !admission.is_rate_limited {
             return Ok(());
         }
         let tenant = &admission.tenant;
-        let counted = self.group.rates().take(tenant.id, &tenant.config.limits.rate_limit, way);
-        counted.map_err(failure::rate_limited)
+        let result = self.group.rates().try_acquire(tenant.id, &tenant.config.limits.rate_limit, scope);
+        result.map_err(failure::rate_limited)
     }
 
     /// Whether this token opens its tenant, as far as this member knows.
-    pub fn is_in_force(&self, claims: Arc<Claims>) -> bool {
-        Principal::Bearer(claims).tenant(&self.views.peek()).is_some()
+    pub fn is_token_current(&self, claims: Arc<Claims>) -> bool {
+        Principal::Bearer(claims).resolve_tenant(&self.views.peek()).is_some()
     }
 
     /// Lets a call in without counting it.
-    pub(super) async fn let_in(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
+    pub(super) async fn admit_uncounted(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         if let Ok(admission) = admit(&self.views.latest(), principal, &action) {
             return Ok(admission);
         }
@@ -216,27 +216,27 @@ impl App {
 
 /// The one decision: whether in this view the caller may do this.
 pub(super) fn admit(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
-    let Some(tenant) = principal.tenant(view) else {
+    let Some(tenant) = principal.resolve_tenant(view) else {
         let detail = "the token is no longer accepted: its tenant has gone or has newer credentials; read the token from the Secret again";
         return Err(Failure::new(Code::TokenInvalid, detail));
     };
-    if action.tenant != OWN && action.tenant != principal.claimed_name() {
+    if action.tenant != SELF_ALIAS && action.tenant != principal.claimed_name() {
         // One sentence for another's tenant and for one that does not exist.
         let detail = "the token gives no access to the tenant in the path; `@me` stands for the token's own";
         return Err(Failure::new(Code::TenantForbidden, detail));
     }
     let scope = action.verb.scope();
-    if !principal.has(scope) {
+    if !principal.has_scope(scope) {
         let detail = format!("the call needs a token with the scope `{scope}`");
         return Err(Failure::new(Code::ScopeMissing, detail));
     }
     match tenant.config.limits.access {
         Access::Suspended => Err(failure::refusal(Refusal::TenantSuspended)),
-        Access::ReadOnly if action.verb.writes() => Err(failure::refusal(Refusal::TenantReadOnly)),
+        Access::ReadOnly if action.verb.is_write() => Err(failure::refusal(Refusal::TenantReadOnly)),
         Access::ReadOnly | Access::ReadWrite => Ok(Admission {
             tenant,
             estimate: action.estimate(),
-            is_counted: view.level() >= Level::CONTRACT,
+            is_rate_limited: view.level() >= Level::FULL_API,
         }),
     }
 }

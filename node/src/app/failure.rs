@@ -6,28 +6,28 @@ use std::time::Duration;
 use kvfleet_api::{Code, error::Outcome};
 
 use crate::{
-    limits::rate::Over,
+    limits::rate::RateExceeded,
     protocol::problem::Failure,
-    raft::NotEverywhere,
+    raft::NotFullyApplied,
     state::{Refusal, Response},
     storage::StoreError,
 };
 
-fn limited(code: Code, limit: u64, detail: impl Into<String>) -> Failure {
+fn with_limit(code: Code, limit: u64, detail: impl Into<String>) -> Failure {
     Failure::new(code, detail).limit(limit)
 }
 
 /// The body was, or would be, longer than the tenant allows.
 pub(crate) fn value_too_large(limit: u64) -> Failure {
-    limited(Code::ValueTooLarge, limit, format!("the value may have at most {limit} bytes"))
+    with_limit(Code::ValueTooLarge, limit, format!("the value may have at most {limit} bytes"))
 }
 
 /// A batch or a transaction has more of something than the tenant's limit.
-pub(crate) fn batch_too_large(of_what: &str, limit: u64) -> Failure {
-    limited(
+pub(crate) fn batch_too_large(unit: &str, limit: u64) -> Failure {
+    with_limit(
         Code::BatchTooLarge,
         limit,
-        format!("one call may have at most {limit} {of_what}; make several"),
+        format!("one call may have at most {limit} {unit}; make several"),
     )
 }
 
@@ -50,8 +50,8 @@ pub(crate) fn precondition_failed(current: u64) -> Failure {
 }
 
 /// The tenant's requests come faster than they may.
-pub(crate) fn rate_limited(over: Over) -> Failure {
-    Failure::new(Code::RateLimited, over.to_string())
+pub(crate) fn rate_limited(exceeded: RateExceeded) -> Failure {
+    Failure::new(Code::RateLimited, exceeded.to_string())
 }
 
 pub(crate) fn key_not_found() -> Failure {
@@ -59,7 +59,7 @@ pub(crate) fn key_not_found() -> Failure {
 }
 
 /// A tenant at its quota may have expired records, and they have not been found or swept within the bounds of one request.
-pub(crate) fn not_swept() -> Failure {
+pub(crate) fn sweep_incomplete() -> Failure {
     Failure::new(
         Code::Overloaded,
         "the tenant is at its quota, and so many records have expired at once that its own have not been found among them yet; try again",
@@ -67,7 +67,7 @@ pub(crate) fn not_swept() -> Failure {
 }
 
 /// What failed before the write itself was proposed, or after it was refused.
-pub(super) fn untouched(failure: Failure) -> Failure {
+pub(super) fn not_applied(failure: Failure) -> Failure {
     failure.outcome(Outcome::NotApplied)
 }
 
@@ -88,30 +88,30 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
         ),
         Refusal::KeyTooLong { limit } => {
             let detail = format!("the key is too long: at most {limit} characters, and never over 2048 bytes of UTF-8");
-            limited(Code::InvalidKey, limit.into(), detail)
+            with_limit(Code::InvalidKey, limit.into(), detail)
         }
         Refusal::ValueTooLarge { limit } => value_too_large(limit),
         Refusal::MetadataTooLarge { limit } => {
             let detail = format!("names and values of all KV-Meta- headers may have at most {limit} bytes together");
-            limited(Code::InvalidParameter, limit, detail).pointer("KV-Meta-")
+            with_limit(Code::InvalidParameter, limit, detail).pointer("KV-Meta-")
         }
-        Refusal::StorageQuotaExceeded { limit, used, wanted, .. } => {
+        Refusal::StorageQuotaExceeded { limit, used, required, .. } => {
             let detail = format!(
-                "the write would bring the tenant from {used} to {wanted} bytes, above its quota of {limit}; delete something or raise spec.quota.storage"
+                "the write would bring the tenant from {used} to {required} bytes, above its quota of {limit}; delete something or raise spec.quota.storage"
             );
-            limited(Code::StorageQuotaExceeded, limit, detail)
+            with_limit(Code::StorageQuotaExceeded, limit, detail)
         }
         Refusal::KeyCountExceeded { limit, .. } => {
             let detail = format!("the tenant has its {limit} keys already; delete some or raise spec.quota.keys");
-            limited(Code::KeyCountExceeded, limit, detail)
+            with_limit(Code::KeyCountExceeded, limit, detail)
         }
         Refusal::TtlAboveMaximum { limit_ms } => {
             let detail = format!("a record may live at most {limit_ms} ms here, and must expire where the tenant has a ttl.max");
-            limited(Code::InvalidTtl, limit_ms, detail)
+            with_limit(Code::InvalidTtl, limit_ms, detail)
         }
         Refusal::TtlTooShort => {
             let detail = "a record lives at least one second, so its end must lie a second ahead; with 0 it never expires";
-            limited(Code::InvalidTtl, 1_000, detail)
+            with_limit(Code::InvalidTtl, 1_000, detail)
         }
         Refusal::PreconditionFailed { current } => precondition_failed(current),
         Refusal::KeyNotFound => key_not_found(),
@@ -128,24 +128,24 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
         }
         Refusal::ListTooLong { limit } => {
             let detail = format!("a list may have at most {limit} elements here; take some off, or begin another");
-            limited(Code::ValueTooLarge, limit, detail)
+            with_limit(Code::ValueTooLarge, limit, detail)
         }
-        Refusal::NoList => Failure::new(Code::InvalidBody, "a list is a JSON array of strings, with at most 100000 elements"),
-        Refusal::TooMuchAtOnce { limit } => {
+        Refusal::NotAList => Failure::new(Code::InvalidBody, "a list is a JSON array of strings, with at most 100000 elements"),
+        Refusal::WriteTooCostly { limit } => {
             let detail = format!(
                 "one call takes at most 10000 elements off lists, with 16 MiB of text, and writes at most 32 MiB; this one exceeds {limit}: make several"
             );
-            limited(Code::BatchTooLarge, limit, detail)
+            with_limit(Code::BatchTooLarge, limit, detail)
         }
         Refusal::TooManyOperations { limit } => {
             let detail = format!("one write has at most {limit} operations and checks");
-            limited(Code::InvalidParameter, limit, detail)
+            with_limit(Code::InvalidParameter, limit, detail)
         }
         Refusal::TooManyRangeDeletes { limit } => {
             let detail = format!("{limit} range deletes of this tenant are not finished; try again when one of them is");
-            untouched(limited(Code::Overloaded, limit, detail))
+            not_applied(with_limit(Code::Overloaded, limit, detail))
         }
-        Refusal::OtherRequest => {
+        Refusal::RequestIdReused => {
             let detail = "a different request with this key was applied; to get its answer, send it again unchanged. Use a new key only for a new \
                           request: a retry with a new key would apply it twice";
             Failure::new(Code::IdempotencyMismatch, detail).pointer("Idempotency-Key")
@@ -155,13 +155,13 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
                 "{limit} bytes of this tenant's requests and their answers are remembered, and no more are; try again when the oldest are forgotten, or \
                  send without Idempotency-Key"
             );
-            untouched(limited(Code::Overloaded, limit, detail))
+            not_applied(with_limit(Code::Overloaded, limit, detail))
         }
-        Refusal::AnswerTooLong { limit } => {
+        Refusal::ResponseTooLarge { limit } => {
             let detail = format!(
                 "the answer would be longer than the {limit} bytes that are remembered with an Idempotency-Key; ask for less at once"
             );
-            limited(Code::BatchTooLarge, limit, detail)
+            with_limit(Code::BatchTooLarge, limit, detail)
         }
         Refusal::StaleTimestamp { stored_ms } => {
             let detail = format!(
@@ -181,7 +181,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             let detail = format!(
                 "the tenant has {limit} bytes of tombstones, and the oldest are being removed; try again, or delete fewer records at once"
             );
-            untouched(limited(Code::Overloaded, limit, detail))
+            not_applied(with_limit(Code::Overloaded, limit, detail))
         }
         // Only commands of the admin port are refused like this.
         Refusal::TenantNameTaken { .. } | Refusal::StaleGeneration { .. } | Refusal::UidMismatch | Refusal::LevelSkipped { .. } => {
@@ -191,13 +191,13 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
 }
 
 /// An answer that does not belong to the command.
-pub(super) fn response(response: &Response) -> Failure {
+pub(super) fn unexpected_response(response: &Response) -> Failure {
     let found = match response {
         Response::None => "nothing",
         Response::Refused(_) => "a refusal",
         Response::Written { .. } | Response::NotWritten { .. } | Response::Otherwise { .. } => "the answer of another write",
         Response::Swept { .. } => "the answer of a sweep",
-        Response::Tenant(_) | Response::TenantGone { .. } => "a tenant",
+        Response::Tenant(_) | Response::TenantDeleted { .. } => "a tenant",
         Response::Settings(_) => "settings",
         Response::TokenSpent { .. } => "a join token",
         Response::Level(_) => "a feature level",
@@ -212,7 +212,7 @@ pub(crate) fn unexpected(found: &str) -> Failure {
 }
 
 /// A majority has the write, and not every voter. What was asked for was not reached, and what was reached is named.
-pub(super) fn not_everywhere(revision: u64, error: NotEverywhere) -> Failure {
+pub(super) fn ack_all_timeout(revision: u64, error: NotFullyApplied) -> Failure {
     let detail = format!("the write stands: a majority has it, as revision {revision}; but {error}, and ack=all waits for every one");
     let Failure(mut problem) = Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::Unknown);
     problem.current_revision = Some(revision);
@@ -220,12 +220,12 @@ pub(super) fn not_everywhere(revision: u64, error: NotEverywhere) -> Failure {
 }
 
 /// The write was made, and then something failed that the caller wanted to know.
-pub(super) fn unconfirmed(failure: Failure) -> Failure {
+pub(super) fn outcome_unknown(failure: Failure) -> Failure {
     failure.outcome(Outcome::Unknown)
 }
 
 /// What this member has applied may be older than the reader takes.
-pub(super) fn older_than(bound: Duration, age: Option<Duration>) -> Failure {
+pub(super) fn too_stale(bound: Duration, age: Option<Duration>) -> Failure {
     let bound = bound.as_millis();
     let found = match age {
         Some(age) => format!("what this member has may be {} ms old", age.as_millis()),
@@ -249,28 +249,28 @@ pub(super) fn compacted(oldest: u64, what: &str) -> Failure {
 }
 
 /// This member has not applied the revision that the reader wants to see.
-pub(super) fn not_reached(wanted: u64, applied: u64) -> Failure {
+pub(super) fn revision_not_reached(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
-            "this member has applied revision {applied} and not min_revision {wanted} before the deadline; try again or try another member"
+            "this member has applied revision {applied} and not min_revision {revision} before the deadline; try again or try another member"
         ),
     )
 }
 
 /// The reader wants to see what is far from here.
-pub(super) fn far_ahead(wanted: u64, applied: u64) -> Failure {
+pub(super) fn revision_too_far_ahead(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
-            "this member has applied revision {applied}, and min_revision {wanted} is too far ahead to wait for: check the number (a revision of \
+            "this member has applied revision {applied}, and min_revision {revision} is too far ahead to wait for: check the number (a revision of \
              another cluster, perhaps), or try another member"
         ),
     )
 }
 
 /// This member has not come to a range delete.
-pub(super) fn not_yet_deleted(revision: u64, applied: u64) -> Failure {
+pub(super) fn range_delete_not_applied(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
@@ -280,7 +280,7 @@ pub(super) fn not_yet_deleted(revision: u64, applied: u64) -> Failure {
 }
 
 /// Rows that could not be read.
-pub(super) fn store(error: &StoreError) -> Failure {
+pub(super) fn store_error(error: &StoreError) -> Failure {
     match error {
         StoreError::Closed => Failure::new(Code::Draining, "the member is shutting down; try another one"),
         StoreError::Reopening => Failure::new(Code::NoLeader, error.to_string()),

@@ -14,25 +14,25 @@ use tokio::time::Instant;
 
 use super::{
     admission::{Action, Admission, Keys, Principal, Verb, admit},
-    blocking::{blocking, look, place},
+    blocking::{acquire_slot, blocking, read_in_slot},
     failure,
-    memory::{FREE_BYTES, Memory, wait},
-    read::AHEAD,
-    shared::App,
+    memory::{TenantMemory, UNTRACKED_BYTES, try_wait_slot},
+    read::MAX_REVISION_GAP,
+    service::App,
 };
 use crate::{
-    changefeed::{Follower, Full, Gone, Limits, Page, Recent},
-    limits::{fair_share::Share, rate::Way},
+    changefeed::{CacheRead, ChangePage, Compacted, ReadLimits, Subscriber, TooManyFeeds},
+    limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
-    raft::{Begin, Lacking, ReadError},
-    state::{Change, Changes, ValuePlace},
+    raft::{HistoryQuery, HistoryStart, ReadError},
+    state::{Change, ChangeBatch, ValueLocation},
     storage::StoreError,
 };
 
 /// How often an idle feed is asked whether it may still be open.
-const ASK: Duration = Duration::from_secs(5);
+const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long one look at files may take.
-const LOOK: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Staleness of the member's state at which a feed without changes ends.
 const MAX_STALENESS: Duration = Duration::from_secs(5);
 /// Lower bound of that limit in election timeouts, so that an ordinary election ends no feed.
@@ -40,7 +40,7 @@ const MAX_STALENESS_ELECTIONS: u32 = 3;
 
 /// Where a feed begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Since {
+pub enum FeedStart {
     /// With the next change.
     Now,
     /// After this revision.
@@ -57,14 +57,14 @@ pub struct Feed {
     tenant: String,
     admission: Admission,
     prefix: Arc<str>,
-    follower: Follower,
+    subscriber: Subscriber,
     through: u64,
     /// Its place among the requests that wait.
-    _waits: Share,
+    _wait_slot: Share,
 }
 
 /// Some changes, and the memory for the answer that has them.
-pub struct Handed {
+pub struct FeedPage {
     /// In the order of their revisions.
     pub changes: Vec<Change>,
     /// What they take in the answer, at most.
@@ -78,41 +78,44 @@ impl App {
     ///
     /// # Errors
     /// Those of [`App::admit`]; `revision-compacted`; `too-stale` when this member has not reached the revision; `too-many-feeds`.
-    pub async fn follow(
+    pub async fn open_feed(
         &self,
         principal: &Principal,
         tenant: &str,
         prefix: &str,
-        since: Since,
+        start: FeedStart,
         deadline: Instant,
     ) -> Result<Feed, Failure> {
-        let admission = self.let_in(principal, action(tenant), deadline).await?;
+        let admission = self.admit_uncounted(principal, action(tenant), deadline).await?;
         // It is answered from what this member has.
-        self.count(&admission, Way::Local)?;
+        self.count_request(&admission, RateScope::Local)?;
         let id = admission.tenant().id;
-        if let Since::Revision(revision) = since {
-            self.catch_up(revision, deadline).await?;
+        if let FeedStart::Revision(revision) = start {
+            self.wait_for_feed_start(revision, deadline).await?;
         }
-        let waits = wait(&self.waiting, id)?;
-        let most = usize::try_from(admission.tenant().config.limits.max_feeds).unwrap_or(usize::MAX);
-        let follower = self.feeds.follow(id, most).map_err(|Full { limit }| too_many(limit))?;
-        let through = match since {
-            Since::Now => follower.end(),
-            Since::Revision(revision) => revision,
-            Since::Time(moment) => {
-                let files = follower.files();
-                let found = blocking(&self.lanes.scans, id, deadline, move || Ok(files.before(moment))).await?;
+        let wait_slot = try_wait_slot(&self.waiting, id)?;
+        let max_feeds = usize::try_from(admission.tenant().config.limits.max_feeds).unwrap_or(usize::MAX);
+        let subscriber = self
+            .feeds
+            .subscribe(id, max_feeds)
+            .map_err(|TooManyFeeds { limit }| too_many_feeds(limit))?;
+        let through = match start {
+            FeedStart::Now => subscriber.last_revision(),
+            FeedStart::Revision(revision) => revision,
+            FeedStart::Time(time_ms) => {
+                let reader = subscriber.reader();
+                let found = blocking(&self.pools.scans, id, deadline, move || Ok(reader.revision_before(time_ms))).await?;
                 match found {
                     Ok(revision) => revision,
-                    Err(gone) => {
-                        let lacking = Lacking {
+                    Err(compaction) => {
+                        let query = HistoryQuery {
                             tenant: id,
                             prefix: "".into(),
-                            begin: Begin::Moment(moment),
-                            limits: Limits { changes: 1, bytes: 0 },
+                            start: HistoryStart::AtTime(time_ms),
+                            limits: ReadLimits { changes: 1, bytes: 0 },
                         };
-                        let told = Box::pin(self.ask_others(lacking, deadline)).await?;
-                        told.ok_or_else(|| compacted(gone, "the changes since that moment"))?.after
+                        let remote = Box::pin(self.fetch_remote_history(query, deadline)).await?;
+                        remote.ok_or_else(|| compacted(compaction, "the changes since that moment"))?.after
                     }
                 }
             }
@@ -123,29 +126,29 @@ impl App {
             tenant: tenant.to_owned(),
             admission,
             prefix: prefix.into(),
-            follower,
+            subscriber,
             through,
-            _waits: waits,
+            _wait_slot: wait_slot,
         })
     }
 
     /// What this member lacks, if another one has it. Few ask at a time: a member that was just replaced lacks everything.
-    async fn ask_others(&self, lacking: Lacking, deadline: Instant) -> Result<Option<Changes>, Failure> {
-        let _place = place(&self.lanes.elsewhere, lacking.tenant, deadline).await?;
-        Ok(self.group.changes_elsewhere(&lacking, deadline).await)
+    async fn fetch_remote_history(&self, query: HistoryQuery, deadline: Instant) -> Result<Option<ChangeBatch>, Failure> {
+        let _slot = acquire_slot(&self.pools.remote, query.tenant, deadline).await?;
+        Ok(self.group.fetch_history(&query, deadline).await)
     }
 
     /// Another member may have been ahead when it told the revision.
-    async fn catch_up(&self, revision: u64, deadline: Instant) -> Result<(), Failure> {
+    async fn wait_for_feed_start(&self, revision: u64, deadline: Instant) -> Result<(), Failure> {
         let applied = self.views.peek().revision();
         if revision <= applied {
             return Ok(());
         }
-        if revision > applied.saturating_add(AHEAD) {
-            return Err(not_there(revision, applied));
+        if revision > applied.saturating_add(MAX_REVISION_GAP) {
+            return Err(start_not_reached(revision, applied));
         }
         match self.group.wait_revision(revision, deadline).await {
-            Err(ReadError::Deadline) => Err(not_there(revision, self.views.peek().revision())),
+            Err(ReadError::Deadline) => Err(start_not_reached(revision, self.views.peek().revision())),
             other => other.map_err(Failure::from),
         }
     }
@@ -168,7 +171,7 @@ impl Feed {
     /// As [`Feed::next`].
     pub async fn probe(&mut self) -> Result<(), Failure> {
         let through = self.through;
-        self.page(Limits { changes: 1, bytes: 0 }, Instant::now()).await?;
+        self.next_page(ReadLimits { changes: 1, bytes: 0 }, Instant::now()).await?;
         self.through = through;
         Ok(())
     }
@@ -179,16 +182,16 @@ impl Feed {
     /// # Errors
     /// Why the feed has ended: `revision-compacted`, `draining`, `no-leader`, what [`App::admit`] says, `overloaded` when there is no memory for
     /// an answer.
-    pub async fn next(&mut self, limits: Limits, until: Instant, length: impl Fn(&Change) -> u64) -> Result<Handed, Failure> {
+    pub async fn next(&mut self, limits: ReadLimits, deadline: Instant, encoded_len: impl Fn(&Change) -> u64) -> Result<FeedPage, Failure> {
         let mut share: Option<Share> = None;
         loop {
-            let Page { mut changes, through, .. } = self.page(limits, until).await?;
+            let ChangePage { mut changes, through, .. } = self.next_page(limits, deadline).await?;
             let (mut bytes, mut events) = (0, 0);
             let fitting = changes.iter().take_while(|change| {
-                let more = length(change);
-                events += change.events();
-                let fits = bytes == 0 || (bytes + more <= limits.bytes && events <= limits.changes);
-                bytes += if fits { more } else { 0 };
+                let size = encoded_len(change);
+                events += change.event_count();
+                let fits = bytes == 0 || (bytes + size <= limits.bytes && events <= limits.changes);
+                bytes += if fits { size } else { 0 };
                 fits
             });
             let fitting = fitting.count();
@@ -198,50 +201,50 @@ impl Feed {
             } else {
                 through
             };
-            if bytes > FREE_BYTES && !share.as_mut().is_some_and(|share| share.try_grow(bytes)) {
-                let memory = Memory::new(&self.app.memory, &self.app.waiting, self.admission.tenant().id);
-                share = memory.try_take(bytes);
+            if bytes > UNTRACKED_BYTES && !share.as_mut().is_some_and(|share| share.try_grow(bytes)) {
+                let memory = TenantMemory::new(&self.app.memory, &self.app.waiting, self.admission.tenant().id);
+                share = memory.try_acquire(bytes);
                 if share.is_none() {
                     // Who waits for memory holds none: the changes are read again when there is room for them.
                     drop(changes);
-                    share = Some(Box::pin(memory.take(bytes, Instant::now() + LOOK)).await?);
+                    share = Some(Box::pin(memory.acquire(bytes, Instant::now() + READ_TIMEOUT)).await?);
                     continue;
                 }
             }
             self.through = through;
-            return Ok(Handed { changes, bytes, share });
+            return Ok(FeedPage { changes, bytes, share });
         }
     }
 
     /// The same without memory for the answer. Nothing counts as handed out.
-    async fn page(&mut self, limits: Limits, until: Instant) -> Result<Page, Failure> {
+    async fn next_page(&mut self, limits: ReadLimits, deadline: Instant) -> Result<ChangePage, Failure> {
         loop {
-            let page = match self.follower.recent(&self.prefix, self.through, limits) {
-                Recent::Page(page) => page,
-                Recent::Behind => Box::pin(self.read_files(limits)).await?,
-                Recent::Closed => return Err(closed()),
+            let page = match self.subscriber.read_cached(&self.prefix, self.through, limits) {
+                CacheRead::Page(page) => page,
+                CacheRead::Behind => Box::pin(self.read_files(limits)).await?,
+                CacheRead::Closed => return Err(draining()),
             };
             // After the look: a view is published before the changes that led to it.
-            self.ask()?;
+            self.check_access()?;
             if !page.changes.is_empty() {
                 return Box::pin(self.with_values(page, limits)).await;
             }
             self.through = page.through;
             let now = Instant::now();
-            if page.is_last || now >= until {
+            if page.is_last || now >= deadline {
                 self.check_staleness()?;
             }
-            if now >= until {
+            if now >= deadline {
                 return Ok(page);
             }
             if page.is_last {
-                let _ = tokio::time::timeout_at(until.min(now + ASK), self.follower.news()).await;
+                let _ = tokio::time::timeout_at(deadline.min(now + ACCESS_CHECK_INTERVAL), self.subscriber.changed()).await;
             }
         }
     }
 
     /// Whether the caller may still see the tenant's records.
-    fn ask(&self) -> Result<(), Failure> {
+    fn check_access(&self) -> Result<(), Failure> {
         admit(&self.app.views.peek(), &self.principal, &action(&self.tenant)).map(drop)
     }
 
@@ -259,69 +262,69 @@ impl Feed {
         Err(Failure::new(Code::NoLeader, detail))
     }
 
-    async fn read_files(&self, limits: Limits) -> Result<Page, Failure> {
-        let deadline = Instant::now() + LOOK;
-        let place = place(&self.app.lanes.scans, self.admission.tenant().id, deadline).await?;
-        let (files, prefix, through) = (self.follower.files(), Arc::clone(&self.prefix), self.through);
-        let read = look(place, deadline, move |wanted| {
-            Ok::<_, StoreError>(Some(files.read(&prefix, through, limits, &|| wanted.is_wanted())))
+    async fn read_files(&self, limits: ReadLimits) -> Result<ChangePage, Failure> {
+        let deadline = Instant::now() + READ_TIMEOUT;
+        let slot = acquire_slot(&self.app.pools.scans, self.admission.tenant().id, deadline).await?;
+        let (reader, prefix, through) = (self.subscriber.reader(), Arc::clone(&self.prefix), self.through);
+        let read = read_in_slot(slot, deadline, move |waiter| {
+            Ok::<_, StoreError>(Some(reader.read(&prefix, through, limits, &|| waiter.is_waiting())))
         });
         match read.await? {
             Ok(page) => Ok(page),
-            Err(gone) => self.read_elsewhere(limits, gone).await,
+            Err(compaction) => self.read_remote(limits, compaction).await,
         }
     }
 
     /// A page of another member, until this one has what follows.
-    async fn read_elsewhere(&self, limits: Limits, gone: Gone) -> Result<Page, Failure> {
-        let lacking = Lacking {
+    async fn read_remote(&self, limits: ReadLimits, compaction: Compacted) -> Result<ChangePage, Failure> {
+        let query = HistoryQuery {
             tenant: self.admission.tenant().id,
             prefix: Arc::clone(&self.prefix),
-            begin: Begin::After(self.through),
+            start: HistoryStart::After(self.through),
             limits,
         };
-        let end = self.follower.end();
-        let told = self.app.ask_others(lacking, Instant::now() + LOOK).await?;
-        let told = told
-            .map(|changes| Page::told(changes, end))
+        let end = self.subscriber.last_revision();
+        let remote = self.app.fetch_remote_history(query, Instant::now() + READ_TIMEOUT).await?;
+        let remote = remote
+            .map(|changes| ChangePage::from_remote(changes, end))
             .filter(|page| page.through > self.through);
-        told.ok_or_else(|| compacted(gone, &format!("the changes after revision {}", self.through)))
+        remote.ok_or_else(|| compacted(compaction, &format!("the changes after revision {}", self.through)))
     }
 
     /// A put that changed only metadata or the end of a record has left its large value where it was. It is there still, unless another one
     /// has taken its place since.
-    async fn with_values(&self, mut page: Page, limits: Limits) -> Result<Page, Failure> {
+    async fn with_values(&self, mut page: ChangePage, limits: ReadLimits) -> Result<ChangePage, Failure> {
         let tenant = self.admission.tenant().id;
         let mut bytes = 0;
-        let mut whole = 0;
+        let mut filled = 0;
         for change in &mut page.changes {
-            if let Some(wanted) = change.left_value() {
-                if whole > 0 && bytes + length_of(&wanted) > limits.bytes {
+            if let Some(location) = change.unchanged_value() {
+                if filled > 0 && bytes + value_len(&location) > limits.bytes {
                     break;
                 }
-                let (view, key) = (self.app.latest(), Arc::clone(&change.key));
+                let (view, key) = (self.app.latest_view(), Arc::clone(&change.key));
                 // As of the beginning of time nothing has expired.
-                let deadline = Instant::now() + LOOK;
-                let found = blocking(&self.app.lanes.points, tenant, deadline, move || view.get(tenant, &key, 0)).await?;
-                change.value = found.filter(|record| record.header.value == wanted).map(|record| record.value);
+                let deadline = Instant::now() + READ_TIMEOUT;
+                let found = blocking(&self.app.pools.points, tenant, deadline, move || view.get(tenant, &key, 0)).await?;
+                change.value = found.filter(|record| record.header.value == location).map(|record| record.value);
             }
             bytes += change.bytes();
-            whole += 1;
+            filled += 1;
         }
-        if whole < page.changes.len() {
-            page.changes.truncate(whole);
+        if filled < page.changes.len() {
+            page.changes.truncate(filled);
             page.through = page.changes.last().map_or(self.through, |last| last.revision);
         }
         Ok(page)
     }
 }
 
-fn length_of(value: &ValuePlace) -> u64 {
+fn value_len(value: &ValueLocation) -> u64 {
     match value {
-        ValuePlace::Inline(value) => value.len() as u64,
-        ValuePlace::Apart { length, .. } => *length,
+        ValueLocation::Inline(value) => value.len() as u64,
+        ValueLocation::Separate { length: encoded_len, .. } => *encoded_len,
         // They are not filled in.
-        ValuePlace::List(_) => 0,
+        ValueLocation::List(_) => 0,
     }
 }
 
@@ -329,18 +332,18 @@ fn action(tenant: &str) -> Action<'_> {
     Action::new(tenant, Verb::List, Keys::None, 0)
 }
 
-fn compacted(gone: Gone, what: &str) -> Failure {
-    failure::compacted(gone.oldest, what)
+fn compacted(compaction: Compacted, what: &str) -> Failure {
+    failure::compacted(compaction.oldest, what)
 }
 
-fn closed() -> Failure {
+fn draining() -> Failure {
     Failure::new(
         Code::Draining,
         "the member is shutting down; go on at another one, from the last revision that you have",
     )
 }
 
-fn too_many(limit: usize) -> Failure {
+fn too_many_feeds(limit: usize) -> Failure {
     let detail = format!(
         "the tenant has {limit} requests for changes open at this member, and may have no more: close some, let programs share one, or raise \
          spec.limits.maxFeeds"
@@ -348,11 +351,11 @@ fn too_many(limit: usize) -> Failure {
     Failure::new(Code::TooManyFeeds, detail).limit(limit as u64)
 }
 
-fn not_there(wanted: u64, applied: u64) -> Failure {
+fn start_not_reached(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
-            "this member has applied revision {applied} and not yet {wanted}, after which the changes are to begin: try again or try another member, \
+            "this member has applied revision {applied} and not yet {revision}, after which the changes are to begin: try again or try another member, \
              and check the number (a revision of another cluster, perhaps)"
         ),
     )

@@ -22,129 +22,140 @@ use tokio::{
 };
 
 use super::{
-    blocking::{Lanes, blocking, look, place},
+    blocking::{ReadPools, acquire_slot, blocking, read_in_slot},
     failure,
 };
 use crate::{
     protocol::problem::Failure,
     raft::{self, Group},
-    state::{Bound, Command, Expired, Response, TenantId, View},
+    state::{Command, ExpiredKeys, Response, TenantId, View, WorkLimit},
 };
 
 /// Tenants that are remembered although none of their writes waits. A turn is some 100 bytes.
-const IDLE_TURNS: usize = 1_000;
+const MAX_IDLE_FLIGHTS: usize = 1_000;
 
 /// What a sweep of one tenant's records has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Swept {
+pub(super) enum SweepResult {
     /// Some were found; more may be left.
-    Some,
+    Progress,
     /// None is left.
     NoneLeft,
     /// None was found among so many of other tenants; there may be some.
-    NotFound,
+    Inconclusive,
 }
 
 /// The turns of all tenants.
-pub(super) struct Sweeps {
+pub(super) struct Sweeper {
     group: Group,
-    lanes: Arc<Lanes>,
-    turns: Mutex<HashMap<TenantId, Arc<Turn>>>,
+    pools: Arc<ReadPools>,
+    flights: Mutex<HashMap<TenantId, Arc<SingleFlight>>>,
     searches: Semaphore,
 }
 
 /// One tenant's sweeps, one after the other.
 #[derive(Default)]
-struct Turn {
-    begun: AtomicU64,
+struct SingleFlight {
+    started: AtomicU64,
     /// What the last one that ended has done; none when it failed, or its caller has gone.
-    last: tokio::sync::Mutex<Option<Swept>>,
+    last: tokio::sync::Mutex<Option<SweepResult>>,
 }
 
-impl Sweeps {
-    pub(super) fn new(group: Group, lanes: Arc<Lanes>) -> Self {
-        Sweeps {
+impl Sweeper {
+    pub(super) fn new(group: Group, pools: Arc<ReadPools>) -> Self {
+        Sweeper {
             group,
-            lanes,
-            turns: Mutex::default(),
+            pools,
+            flights: Mutex::default(),
             searches: Semaphore::new(1),
         }
     }
 
     /// Sweeps some of the tenant's expired records, or waits for another write of this tenant that does.
-    pub(super) async fn sweep(&self, tenant: TenantId, deadline: Instant) -> Result<Swept, Failure> {
-        let turn = self.turn(tenant);
-        turn.share(deadline, self.sweep_some_of(tenant, deadline)).await
+    pub(super) async fn sweep(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
+        let flight = self.flight(tenant);
+        flight.run(deadline, self.sweep_step(tenant, deadline)).await
     }
 
-    async fn sweep_some_of(&self, tenant: TenantId, deadline: Instant) -> Result<Swept, Failure> {
-        let Expired { keys, whole } = {
+    async fn sweep_step(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
+        let ExpiredKeys { keys, complete } = {
             // What was refused was refused by the newest state, so the search must see it.
             let point = self.group.read_barrier(deadline).await?;
             if point.view.hides_records(tenant) {
-                return self.reap_some_of(tenant, point.view, deadline).await;
+                return self.reap_step(tenant, point.view, deadline).await;
             }
-            let place = place(&self.lanes.points, tenant, deadline).await?;
+            let slot = acquire_slot(&self.pools.points, tenant, deadline).await?;
             // Last, because all tenants share it: a tenant that waits for a place of its own holds up no other.
             let Ok(Ok(_search)) = timeout_at(deadline, self.searches.acquire()).await else {
-                return Err(failure::not_swept());
+                return Err(failure::sweep_incomplete());
             };
-            look(place, deadline, move |_| point.view.expired_of(tenant, point.now_ms).map(Some)).await?
+            read_in_slot(slot, deadline, move |_| point.view.expired_keys(tenant, point.now_ms).map(Some)).await?
         };
         if keys.is_empty() {
-            return Ok(if whole { Swept::NoneLeft } else { Swept::NotFound });
+            return Ok(if complete {
+                SweepResult::NoneLeft
+            } else {
+                SweepResult::Inconclusive
+            });
         }
         let bytes = keys.iter().map(|key| key.len() as u64).sum();
         let sweep = Command::SweepTenant {
             tenant,
             keys,
-            bytes: Bound::STEP.bytes,
+            bytes: WorkLimit::STEP.bytes,
         };
         self.propose(sweep, bytes, deadline).await
     }
 
     /// Removes some of what the oldest range delete of the tenant hides.
-    async fn reap_some_of(&self, tenant: TenantId, view: Arc<View>, deadline: Instant) -> Result<Swept, Failure> {
-        let most = Bound::STEP.rows as usize;
-        let hidden = blocking(&self.lanes.scans, tenant, deadline, move || view.hidden(tenant, None, most)).await?;
-        let Some(hidden) = hidden else { return Ok(Swept::Some) };
+    async fn reap_step(&self, tenant: TenantId, view: Arc<View>, deadline: Instant) -> Result<SweepResult, Failure> {
+        let max_rows = WorkLimit::STEP.rows as usize;
+        let hidden = blocking(&self.pools.scans, tenant, deadline, move || {
+            view.hidden_keys(tenant, None, max_rows)
+        })
+        .await?;
+        let Some(hidden) = hidden else { return Ok(SweepResult::Progress) };
         let bytes = hidden.bytes();
         self.propose(Command::reap_range(tenant, hidden), bytes, deadline).await
     }
 
-    async fn propose(&self, command: Command, bytes: u64, deadline: Instant) -> Result<Swept, Failure> {
-        match self.group.propose_for(command, raft::Cost::part(bytes), deadline).await? {
-            Response::Swept { .. } | Response::RangeDeleted(_) => Ok(Swept::Some),
-            other => Err(failure::response(&other)),
+    async fn propose(&self, command: Command, bytes: u64, deadline: Instant) -> Result<SweepResult, Failure> {
+        match self
+            .group
+            .propose_with_cost(command, raft::ForwardCost::part(bytes), deadline)
+            .await?
+        {
+            Response::Swept { .. } | Response::RangeDeleted(_) => Ok(SweepResult::Progress),
+            other => Err(failure::unexpected_response(&other)),
         }
     }
 
-    fn turn(&self, tenant: TenantId) -> Arc<Turn> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        if turns.len() > IDLE_TURNS {
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+    fn flight(&self, tenant: TenantId) -> Arc<SingleFlight> {
+        let mut flights = self.flights.lock().unwrap_or_else(PoisonError::into_inner);
+        if flights.len() > MAX_IDLE_FLIGHTS {
+            flights.retain(|_, flight| Arc::strong_count(flight) > 1);
         }
-        Arc::clone(turns.entry(tenant).or_default())
+        Arc::clone(flights.entry(tenant).or_default())
     }
 }
 
-impl Turn {
+impl SingleFlight {
     /// What `sweep` does, or another one that begins from now on.
-    async fn share(&self, deadline: Instant, sweep: impl Future<Output = Result<Swept, Failure>>) -> Result<Swept, Failure> {
-        let came = self.begun.load(Ordering::Acquire);
+    async fn run(&self, deadline: Instant, sweep: impl Future<Output = Result<SweepResult, Failure>>) -> Result<SweepResult, Failure> {
+        let started_before = self.started.load(Ordering::Acquire);
         let Ok(mut last) = timeout_at(deadline, self.last.lock()).await else {
-            return Err(failure::not_swept());
+            return Err(failure::sweep_incomplete());
         };
-        if self.begun.load(Ordering::Acquire) > came
-            && let Some(swept) = *last
+        if self.started.load(Ordering::Acquire) > started_before
+            && let Some(result) = *last
         {
-            return Ok(swept);
+            return Ok(result);
         }
-        self.begun.fetch_add(1, Ordering::Release);
+        self.started.fetch_add(1, Ordering::Release);
         *last = None;
-        let swept = sweep.await?;
-        *last = Some(swept);
-        Ok(swept)
+        let result = sweep.await?;
+        *last = Some(result);
+        Ok(result)
     }
 }
 
@@ -156,38 +167,45 @@ mod tests {
 
     /// Two hundred writers of one tenant at its quota make two sweeps: the one under way when they came, and one that they share.
     #[tokio::test(start_paused = true)]
-    async fn writers_that_wait_share_a_sweep() {
-        let turn = Arc::new(Turn::default());
+    async fn waiting_writers_share_a_sweep() {
+        let flight = Arc::new(SingleFlight::default());
         let sweeps = Arc::new(AtomicU64::new(0));
         let deadline = Instant::now() + Duration::from_secs(60);
-        let share = |outcome: Swept| {
-            let (turn, sweeps) = (Arc::clone(&turn), Arc::clone(&sweeps));
+        let spawn_sweep = |outcome: SweepResult| {
+            let (flight, sweeps) = (Arc::clone(&flight), Arc::clone(&sweeps));
             tokio::spawn(async move {
                 let sweep = async {
                     sweeps.fetch_add(1, Ordering::Relaxed);
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     Ok(outcome)
                 };
-                turn.share(deadline, sweep).await.ok()
+                flight.run(deadline, sweep).await.ok()
             })
         };
-        let first = share(Swept::Some);
+        let first = spawn_sweep(SweepResult::Progress);
         tokio::time::sleep(Duration::from_millis(10)).await;
-        let rest: Vec<_> = (0..200).map(|_| share(Swept::NoneLeft)).collect();
-        assert_eq!(first.await.unwrap(), Some(Swept::Some));
-        for one in rest {
-            let swept = one.await.unwrap();
-            assert_eq!(swept, Some(Swept::NoneLeft), "one that began before it came is not the answer");
+        let rest: Vec<_> = (0..200).map(|_| spawn_sweep(SweepResult::NoneLeft)).collect();
+        assert_eq!(first.await.unwrap(), Some(SweepResult::Progress));
+        for task in rest {
+            let result = task.await.unwrap();
+            assert_eq!(
+                result,
+                Some(SweepResult::NoneLeft),
+                "one that began before it came is not the answer"
+            );
         }
         assert_eq!(sweeps.load(Ordering::Relaxed), 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_caller_that_goes_leaves_no_answer_behind() {
-        let turn = Turn::default();
+    async fn cancelled_sweep_leaves_no_result() {
+        let flight = SingleFlight::default();
         let deadline = Instant::now() + Duration::from_secs(60);
-        let hangs = turn.share(deadline, std::future::pending());
-        assert!(tokio::time::timeout(Duration::from_millis(10), hangs).await.is_err());
-        assert_eq!(turn.share(deadline, async { Ok(Swept::Some) }).await.ok(), Some(Swept::Some));
+        let pending = flight.run(deadline, std::future::pending());
+        assert!(tokio::time::timeout(Duration::from_millis(10), pending).await.is_err());
+        assert_eq!(
+            flight.run(deadline, async { Ok(SweepResult::Progress) }).await.ok(),
+            Some(SweepResult::Progress)
+        );
     }
 }

@@ -15,21 +15,21 @@ use crate::{
         Authenticator,
         tests::{CLUSTER, Signer, write_keys},
     },
-    changefeed::{self, Bounds, Feeds},
+    changefeed::{self, Feeds, HistoryLimits},
     limits::fair_share::Share,
-    log::{Directory, Disk, Options, Wal},
+    log::{Disk, RealDisk, Wal, WalOptions},
     peer::{Transport, TransportSettings},
     raft::{Group, GroupSettings},
-    state::{Command, Machine, Response, Supported, TenantId},
-    storage::FjallStores,
+    state::{Command, LevelSupport, Machine, Response, TenantId},
+    storage::FjallStoreManager,
 };
 
 /// A limit for what takes milliseconds on a quiet machine.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ID: u64 = 0x1001;
 
-pub(crate) struct Member {
+pub(crate) struct TestMember {
     directory: tempfile::TempDir,
     pub(crate) app: App,
     pub(crate) feeds: Feeds,
@@ -37,39 +37,39 @@ pub(crate) struct Member {
     pub(crate) signer: Signer,
 }
 
-impl Member {
+impl TestMember {
     pub(crate) async fn start() -> Self {
-        Member::start_on(|home| Arc::new(Directory::open(&home.join("raft")).unwrap())).await
+        TestMember::start_on(|data_dir| Arc::new(RealDisk::open(&data_dir.join("raft")).unwrap())).await
     }
 
     /// With its log on this disk.
     pub(crate) async fn start_on(disk: impl FnOnce(&Path) -> Arc<dyn Disk> + Send + 'static) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let home = directory.path().to_owned();
+        let data_dir = directory.path().to_owned();
         let opened = tokio::task::spawn_blocking(move || {
-            let options = Options {
+            let options = WalOptions {
                 segment_bytes: 4 << 20,
                 first_segment_bytes: 1 << 20,
-                ..Options::default()
+                ..WalOptions::default()
             };
-            let wal = Wal::open_on(disk(&home), options).unwrap();
-            let (mut machine, views) = Machine::open(FjallStores::open(&home.join("sm")).unwrap()).unwrap();
-            let bounds = Bounds {
+            let wal = Wal::open_on(disk(&data_dir), options).unwrap();
+            let (mut machine, views) = Machine::open(FjallStoreManager::open(&data_dir.join("sm")).unwrap()).unwrap();
+            let limits = HistoryLimits {
                 bytes: 64 << 20,
                 retention: None,
             };
-            let (history, feeds) = changefeed::open(home.join("history"), bounds, Box::new(views.clone()), 0, 0);
-            machine.tell(Box::new(history));
+            let (history, feeds) = changefeed::open(data_dir.join("history"), limits, Box::new(views.clone()), 0, 0);
+            machine.set_change_sink(Box::new(history));
             (wal, machine, views, feeds)
         });
         let (wal, machine, views, feeds) = opened.await.unwrap();
-        let transport = Transport::alone(TransportSettings {
+        let transport = Transport::standalone(TransportSettings {
             cluster: CLUSTER,
             shard: 0,
             id: ID,
             name: "m0".into(),
             compress_above: 4 << 10,
-            levels: Supported::ALL.into(),
+            levels: LevelSupport::ALL.into(),
         });
         let settings = GroupSettings {
             cluster_id: CLUSTER,
@@ -82,25 +82,25 @@ impl Member {
             max_batch: 4_096,
         };
         let group = Group::start(settings, wal, machine, views.clone(), transport).await.unwrap();
-        let itself = MemberAddress {
+        let address = MemberAddress {
             id: ID,
             name: "m0".into(),
             peer: "m0:7400".into(),
             voter: true,
         };
-        group.initialize(vec![itself]).await.unwrap();
+        group.initialize(vec![address]).await.unwrap();
         // As behind a readiness probe: local reads fail until the member knows the age of its state.
         let ready = async {
             while group.local_read().is_err() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(LIMIT, ready).await.unwrap();
+        tokio::time::timeout(TEST_TIMEOUT, ready).await.unwrap();
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
         write_keys(&keys, &[&signer]);
         let auth = Authenticator::open(&keys, CLUSTER).unwrap();
-        Member {
+        TestMember {
             directory,
             app: App::new(group, views, feeds.clone()),
             feeds,
@@ -110,12 +110,12 @@ impl Member {
     }
 
     /// Where its files are.
-    pub(crate) fn home(&self) -> &Path {
+    pub(crate) fn data_dir(&self) -> &Path {
         self.directory.path()
     }
 
     pub(crate) async fn command(&self, command: Command) -> Response {
-        self.app.group.propose(command, Instant::now() + LIMIT).await.unwrap()
+        self.app.group.propose(command, Instant::now() + TEST_TIMEOUT).await.unwrap()
     }
 
     /// Takes the member out of its group; its port stays.
@@ -145,8 +145,8 @@ impl Member {
     }
 
     pub(crate) async fn settings(&self, settings: Settings) {
-        let answer = self.command(Command::PutSettings(settings)).await;
-        assert!(matches!(answer, Response::Settings(_)), "{answer:?}");
+        let response = self.command(Command::PutSettings(settings)).await;
+        assert!(matches!(response, Response::Settings(_)), "{response:?}");
     }
 
     pub(crate) fn claims(&self, tenant: &TenantStatus) -> Claims {
@@ -174,12 +174,12 @@ impl App {
     }
 
     /// Every place that one tenant may have for requests that wait.
-    pub(crate) fn all_places_to_wait(&self, tenant: TenantId) -> Vec<Share> {
-        std::iter::from_fn(|| self.waiting.try_take(tenant, 1)).collect()
+    pub(crate) fn take_all_wait_slots(&self, tenant: TenantId) -> Vec<Share> {
+        std::iter::from_fn(|| self.waiting.try_acquire(tenant, 1)).collect()
     }
 
     /// Every place that one tenant may have for looks at many rows.
-    pub(crate) fn all_places_for_scans(&self, tenant: TenantId) -> Vec<Share> {
-        std::iter::from_fn(|| self.lanes.scans.try_take(tenant, 1)).collect()
+    pub(crate) fn take_all_scan_slots(&self, tenant: TenantId) -> Vec<Share> {
+        std::iter::from_fn(|| self.pools.scans.try_acquire(tenant, 1)).collect()
     }
 }

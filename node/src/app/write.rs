@@ -10,20 +10,20 @@ use tokio::time::Instant;
 
 use super::{
     admission::Admission,
-    blocking::{Lanes, blocking},
+    blocking::{ReadPools, blocking},
     failure,
-    shared::App,
-    sweep::Swept,
+    service::App,
+    sweep::SweepResult,
 };
 use crate::{
     protocol::problem::Failure,
     raft,
-    state::{Answer, Command, Condition, Deletion, Done, Operation, Put, Refusal, Response, Tenant, View, Written, checks},
+    state::{Command, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Refusal, Response, Tenant, View, checks},
 };
 
 /// How often a write is proposed that its tenant's quota has no room for. Between two of them the tenant's expired records are swept until
 /// there should be room; more than one is needed only when others take it first. Each logs the value again.
-pub(super) const ATTEMPTS: u32 = 4;
+pub(super) const MAX_ATTEMPTS: u32 = 4;
 
 /// What this tenant will refuse whatever is stored. Before the body is read, so that a key that is too long costs nothing.
 ///
@@ -38,39 +38,39 @@ impl App {
     ///
     /// # Errors
     /// Every refusal of the state machine as its problem; that the shard did not answer in time, with the outcome.
-    pub async fn put(&self, admission: &Admission, put: Put, deadline: Instant) -> Result<Written, Failure> {
+    pub async fn put(&self, admission: &Admission, put: Put, deadline: Instant) -> Result<PutResult, Failure> {
         let tenant = admission.tenant();
         // What came, in place of what was announced.
         let bytes = put.charge();
         if tenant.config.limits.evicts() && checks::may_ever_fit(&tenant.config.limits, bytes) {
-            return written(Box::pin(self.one(admission, Operation::Put(put), deadline)).await?);
+            return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
         }
         self.check_quota(tenant, &put, deadline).await?;
         // The leader counts the request once, however often it is proposed.
-        let mut cost = raft::Cost::request(bytes);
-        for _ in 0..ATTEMPTS {
-            let answer = self.propose_one(tenant, Operation::Put(put.clone()), cost, deadline).await?;
-            cost = raft::Cost::part(bytes);
+        let mut cost = raft::ForwardCost::request(bytes);
+        for _ in 0..MAX_ATTEMPTS {
+            let result = self.propose_one(tenant, Operation::Put(put.clone()), cost, deadline).await?;
+            cost = raft::ForwardCost::part(bytes);
             // Expired records are in the way. The leader sweeps them too, but later than this caller wants its answer.
-            if !answer.as_ref().is_err_and(Refusal::waits_for_sweep) {
-                return written(answer);
+            if !result.as_ref().is_err_and(Refusal::waits_for_sweep) {
+                return put_result(result);
             }
             // Out of the hot path's future, which is large enough.
-            match Box::pin(self.make_room(tenant, bytes, deadline)).await? {
-                Swept::Some => {}
+            match Box::pin(self.sweep_for_quota(tenant, bytes, deadline)).await? {
+                SweepResult::Progress => {}
                 // The room that there is was made by others, so it is tried; but the answer is the last.
-                Swept::NoneLeft => return written(self.propose_one(tenant, Operation::Put(put), cost, deadline).await?),
-                Swept::NotFound => break,
+                SweepResult::NoneLeft => return put_result(self.propose_one(tenant, Operation::Put(put), cost, deadline).await?),
+                SweepResult::Inconclusive => break,
             }
         }
-        Err(failure::untouched(failure::not_swept()))
+        Err(failure::not_applied(failure::sweep_incomplete()))
     }
 
     /// Has the tenant's own expired records swept until there should be room for the write, or none is left.
-    pub(super) async fn make_room(&self, tenant: &Tenant, charge: u64, deadline: Instant) -> Result<Swept, Failure> {
+    pub(super) async fn sweep_for_quota(&self, tenant: &Tenant, charge: u64, deadline: Instant) -> Result<SweepResult, Failure> {
         loop {
-            let swept = self.sweeps.sweep(tenant.id, deadline).await.map_err(failure::untouched)?;
-            if swept != Swept::Some || self.views.latest().has_room(tenant, charge).is_ok() {
+            let swept = self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
+            if swept != SweepResult::Progress || self.views.latest().check_quota(tenant, charge).is_ok() {
                 return Ok(swept);
             }
         }
@@ -80,11 +80,11 @@ impl App {
     ///
     /// # Errors
     /// As [`App::put`].
-    pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<Deletion, Failure> {
-        let cost = raft::Cost::request(admission.estimate().bytes_in);
+    pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
+        let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
         match self.propose_one(admission.tenant(), delete, cost, deadline).await? {
-            Ok(Done::Deleted(deletion)) => Ok(deletion),
-            answer => Err(other(answer)),
+            Ok(OpResponse::Delete(deletion)) => Ok(deletion),
+            result => Err(into_failure(result)),
         }
     }
 
@@ -93,27 +93,33 @@ impl App {
     ///
     /// # Errors
     /// `deadline-exceeded`, with the revision of the write, which stands nevertheless.
-    pub async fn acknowledge(&self, ack: Ack, revision: Option<u64>, deadline: Instant) -> Result<(), Failure> {
+    pub async fn wait_for_ack(&self, ack: Ack, revision: Option<u64>, deadline: Instant) -> Result<(), Failure> {
         let revision = match (ack, revision) {
             (Ack::Quorum, _) => return Ok(()),
             (Ack::All, Some(revision)) => revision,
             (Ack::All, None) => {
                 let point = self.group.read_barrier(deadline).await;
-                point.map_err(|error| failure::unconfirmed(error.into()))?.view.revision()
+                point.map_err(|error| failure::outcome_unknown(error.into()))?.view.revision()
             }
         };
-        let spread = self.group.wait_everywhere(revision, deadline).await;
-        spread.map_err(|error| failure::not_everywhere(revision, error))
+        let applied = self.group.wait_all_applied(revision, deadline).await;
+        applied.map_err(|error| failure::ack_all_timeout(revision, error))
     }
 
     /// Has a write of one operation done. Its cost goes with the command to wherever the leader is.
-    async fn propose_one(&self, tenant: &Tenant, operation: Operation, cost: raft::Cost, deadline: Instant) -> Result<Answer, Failure> {
-        let command = Command::one(tenant.id, operation);
-        let response = self.group.propose_for(command, cost, deadline).await;
-        match response?.only() {
+    async fn propose_one(
+        &self,
+        tenant: &Tenant,
+        operation: Operation,
+        cost: raft::ForwardCost,
+        deadline: Instant,
+    ) -> Result<OpOutcome, Failure> {
+        let command = Command::single(tenant.id, operation);
+        let response = self.group.propose_with_cost(command, cost, deadline).await;
+        match response?.into_single() {
             Ok(done) => Ok(Ok(done)),
             Err(Response::Refused(refusal)) => Ok(Err(refusal)),
-            Err(other) => Err(failure::response(&other)),
+            Err(other) => Err(failure::unexpected_response(&other)),
         }
     }
 
@@ -122,57 +128,57 @@ impl App {
     async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
         let latest = self.views.latest();
         // A condition that does not hold is the better answer, and only the state machine can give it.
-        if put.condition != Condition::None || latest.has_room(tenant, put.charge()).is_ok() {
+        if put.condition != Condition::None || latest.check_quota(tenant, put.charge()).is_ok() {
             return Ok(());
         }
-        let now_ms = latest.stamp_ms();
-        if let Ok(Ok(())) = look_at_quota(&self.lanes, latest, now_ms, tenant, put, deadline).await {
+        let now_ms = latest.clock_ms();
+        if let Ok(Ok(())) = precheck_quota(&self.pools, latest, now_ms, tenant, put, deadline).await {
             return Ok(());
         }
         let barrier = self.group.read_barrier(deadline).await;
-        let point = barrier.map_err(|error| failure::untouched(error.into()))?;
-        match look_at_quota(&self.lanes, point.view, point.now_ms, tenant, put, deadline).await? {
+        let point = barrier.map_err(|error| failure::not_applied(error.into()))?;
+        match precheck_quota(&self.pools, point.view, point.now_ms, tenant, put, deadline).await? {
             Ok(()) => Ok(()),
             Err(refusal) if refusal.waits_for_sweep() => {
                 // Before the value is logged: the state machine would refuse it now.
-                match Box::pin(self.make_room(tenant, put.charge(), deadline)).await? {
-                    Swept::Some | Swept::NoneLeft => Ok(()),
-                    Swept::NotFound => Err(failure::untouched(failure::not_swept())),
+                match Box::pin(self.sweep_for_quota(tenant, put.charge(), deadline)).await? {
+                    SweepResult::Progress | SweepResult::NoneLeft => Ok(()),
+                    SweepResult::Inconclusive => Err(failure::not_applied(failure::sweep_incomplete())),
                 }
             }
-            Err(refusal) => Err(failure::untouched(failure::refusal(refusal))),
+            Err(refusal) => Err(failure::not_applied(failure::refusal(refusal))),
         }
     }
 }
 
 /// What the state machine would say of the quotas in this view.
-async fn look_at_quota(
-    lanes: &Lanes,
+async fn precheck_quota(
+    pools: &ReadPools,
     view: Arc<View>,
     now_ms: u64,
     tenant: &Tenant,
     put: &Put,
     deadline: Instant,
 ) -> Result<Result<(), Refusal>, Failure> {
-    let Some(tenant) = view.tenant(&tenant.name).filter(|now| now.id == tenant.id) else {
+    let Some(tenant) = view.tenant(&tenant.name).filter(|current| current.id == tenant.id) else {
         return Ok(Ok(()));
     };
     let (id, put) = (tenant.id, put.clone());
-    let look = blocking(&lanes.points, id, deadline, move || put.look_at_quota(&view, &tenant, now_ms));
-    look.await.map_err(failure::untouched)
+    let check = blocking(&pools.points, id, deadline, move || put.precheck_quota(&view, &tenant, now_ms));
+    check.await.map_err(failure::not_applied)
 }
 
-pub(crate) fn written(answer: Answer) -> Result<Written, Failure> {
-    match answer {
-        Ok(Done::Put(written)) => Ok(written),
-        answer => Err(other(answer)),
+pub(crate) fn put_result(result: OpOutcome) -> Result<PutResult, Failure> {
+    match result {
+        Ok(OpResponse::Put(written)) => Ok(written),
+        result => Err(into_failure(result)),
     }
 }
 
 /// Why a write was not done as it was asked.
-fn other(answer: Answer) -> Failure {
-    match answer {
+fn into_failure(result: OpOutcome) -> Failure {
+    match result {
         Err(refusal) => failure::refusal(refusal),
-        Ok(done) => failure::response(&Response::Written { answers: vec![Ok(done)] }),
+        Ok(done) => failure::unexpected_response(&Response::Written { results: vec![Ok(done)] }),
     }
 }

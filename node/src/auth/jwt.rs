@@ -4,13 +4,13 @@
 use kvfleet_api::token::{Claims, JOIN_AUDIENCE, JoinClaims};
 use kvfleet_identity::KeySet;
 
-const FOREIGN: &str = "it is of another cluster";
+const WRONG_CLUSTER: &str = "it is of another cluster";
 
 /// A tenant's token.
 pub(super) fn verify(token: &str, keys: &KeySet, cluster: &str) -> Result<Claims, &'static str> {
     let claims: Claims = keys.verify(token)?;
     if claims.iss != cluster {
-        return Err(FOREIGN);
+        return Err(WRONG_CLUSTER);
     }
     Ok(claims)
 }
@@ -22,7 +22,7 @@ pub(super) fn verify_join(token: &str, keys: &KeySet, cluster: &str) -> Result<J
         return Err("it is no join token");
     }
     if claims.iss != cluster {
-        return Err(FOREIGN);
+        return Err(WRONG_CLUSTER);
     }
     Ok(claims)
 }

@@ -39,10 +39,10 @@ pub enum KeysError {
 }
 
 /// Tells whether the file changed: time of modification and length.
-pub(super) type Stamp = Option<(SystemTime, u64)>;
+pub(super) type FileStamp = Option<(SystemTime, u64)>;
 
 /// Two system calls on a file that is nearly always in memory; it does not need a thread of its own.
-pub(super) fn stamp(path: &Path) -> Stamp {
+pub(super) fn stamp(path: &Path) -> FileStamp {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.modified().ok()?, metadata.len()))
 }

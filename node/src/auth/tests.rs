@@ -70,7 +70,7 @@ fn claims() -> Claims {
     }
 }
 
-fn with(value: &str) -> HeaderMap {
+fn authorization(value: &str) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(header::AUTHORIZATION, value.parse().unwrap());
     headers
@@ -92,13 +92,13 @@ impl Fixture {
         Fixture { directory, signer, auth }
     }
 
-    fn check(&self, token: &str) -> Result<Arc<Claims>, Rejection> {
-        self.auth.authenticate(&with(&format!("Bearer {token}")))
+    fn check(&self, token: &str) -> Result<Arc<Claims>, AuthError> {
+        self.auth.authenticate(&authorization(&format!("Bearer {token}")))
     }
 }
 
 #[tokio::test]
-async fn verified_tokens_are_bounded_and_those_in_use_are_kept() {
+async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     let fixture = Fixture::new();
     let trusted = fixture.auth.inner.trusted.load();
     let digest = |number: usize| {
@@ -106,24 +106,24 @@ async fn verified_tokens_are_bounded_and_those_in_use_are_kept() {
         digest[..8].copy_from_slice(&number.to_be_bytes());
         digest
     };
-    for number in 0..10 * VERIFIED {
+    for number in 0..10 * CACHE_CAPACITY {
         trusted.verified.insert(digest(number), Arc::new(claims()));
         assert!(trusted.verified.get(&digest(0)).is_some(), "used all the time, gone after {number}");
     }
-    assert!(trusted.verified.len() <= VERIFIED);
-    assert!(trusted.verified.get(&digest(5 * VERIFIED)).is_none(), "never used again");
+    assert!(trusted.verified.len() <= CACHE_CAPACITY);
+    assert!(trusted.verified.get(&digest(5 * CACHE_CAPACITY)).is_none(), "never used again");
 }
 
 /// covers row 48
 #[tokio::test]
-async fn a_good_token_is_taken_and_nothing_else() {
+async fn only_valid_tokens_are_accepted() {
     let fixture = Fixture::new();
     let good = fixture.signer.token(&claims());
     for _ in 0..2 {
         assert_eq!(*fixture.check(&good).unwrap(), claims(), "the second time from the cache");
     }
     assert_eq!(
-        fixture.auth.authenticate(&with(&format!("bearer  {good} "))).as_deref(),
+        fixture.auth.authenticate(&authorization(&format!("bearer  {good} "))).as_deref(),
         Ok(&claims()),
         "the scheme's case does not matter"
     );
@@ -133,18 +133,18 @@ async fn a_good_token_is_taken_and_nothing_else() {
     let claims_text = serde_json::to_string(&claims()).unwrap();
     let mut other_cluster = claims();
     other_cluster.iss = "another".into();
-    let mut richer = claims();
-    richer.tid = 2;
-    let richer = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&richer).unwrap());
+    let mut forged = claims();
+    forged.tid = 2;
+    let forged = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&forged).unwrap());
     let flipped = if signature.starts_with('A') { "B" } else { "A" };
     let sign = |header: &str| fixture.signer.sign(header, &claims_text);
-    let bad = [
+    let invalid = [
         ("nothing like it", "nonsense".to_owned()),
         ("no signature", format!("{signed}.")),
         ("two parts", signed.to_owned()),
         ("four parts", format!("{good}.x")),
         ("another signature", format!("{signed}.{flipped}{}", &signature[1..])),
-        ("other claims", format!("{header}.{richer}.{signature}")),
+        ("other claims", format!("{header}.{forged}.{signature}")),
         (
             "alg none",
             format!("{}.{payload}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"none","typ":"JWT"}"#)),
@@ -161,37 +161,40 @@ async fn a_good_token_is_taken_and_nothing_else() {
         ("another cluster", fixture.signer.token(&other_cluster)),
         ("claims that are none", fixture.signer.sign(r#"{"alg":"EdDSA","kid":"one"}"#, "[]")),
         ("padding", format!("{signed}.{signature}==")),
-        ("too long", format!("{good}{}", "A".repeat(LONGEST))),
+        ("too long", format!("{good}{}", "A".repeat(MAX_TOKEN_BYTES))),
     ];
-    for (what, token) in bad {
-        assert!(matches!(fixture.check(&token), Err(Rejection::Invalid(_))), "{what}");
+    for (case, token) in invalid {
+        assert!(matches!(fixture.check(&token), Err(AuthError::Invalid(_))), "{case}");
     }
-    assert_eq!(fixture.auth.authenticate(&HeaderMap::new()), Err(Rejection::Missing));
-    assert_eq!(fixture.auth.authenticate(&with("Bearer ")), Err(Rejection::Missing));
-    assert!(matches!(fixture.auth.authenticate(&with("Basic YTpi")), Err(Rejection::Invalid(_))));
-    let mut twice = with(&format!("Bearer {good}"));
+    assert_eq!(fixture.auth.authenticate(&HeaderMap::new()), Err(AuthError::Missing));
+    assert_eq!(fixture.auth.authenticate(&authorization("Bearer ")), Err(AuthError::Missing));
+    assert!(matches!(
+        fixture.auth.authenticate(&authorization("Basic YTpi")),
+        Err(AuthError::Invalid(_))
+    ));
+    let mut twice = authorization(&format!("Bearer {good}"));
     twice.append(header::AUTHORIZATION, format!("Bearer {good}").parse().unwrap());
-    assert!(matches!(fixture.auth.authenticate(&twice), Err(Rejection::Invalid(_))));
+    assert!(matches!(fixture.auth.authenticate(&twice), Err(AuthError::Invalid(_))));
 }
 
 /// covers row 48
 #[tokio::test]
-async fn a_token_ends_even_when_it_was_good_before() {
+async fn expired_token_is_rejected() {
     let fixture = Fixture::new();
-    let ending = |exp| {
+    let check_expiring = |exp| {
         let claims = Claims {
             exp: Some(exp),
             ..claims()
         };
         fixture.check(&fixture.signer.token(&claims)).map(|claims| claims.exp)
     };
-    assert_eq!(ending(unix_seconds() - 1), Err(Rejection::Expired));
+    assert_eq!(check_expiring(unix_seconds() - 1), Err(AuthError::Expired));
     let later = unix_seconds() + 3_600;
-    assert_eq!(ending(later), Ok(Some(later)));
+    assert_eq!(check_expiring(later), Ok(Some(later)));
 }
 
 #[tokio::test]
-async fn keys_change_under_a_running_member() {
+async fn keys_are_reloaded_without_restart() {
     let fixture = Fixture::new();
     let old = fixture.signer.token(&claims());
     assert!(fixture.check(&old).is_ok());
@@ -221,17 +224,17 @@ async fn keys_change_under_a_running_member() {
 }
 
 #[test]
-fn a_set_that_cannot_be_used_says_why() {
+fn unusable_key_set_reports_the_cause() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("jwks.json");
-    let refused = |text: &str| {
+    let error = |text: &str| {
         std::fs::write(&path, text).unwrap();
         keys::read(&path).err().unwrap().to_string()
     };
-    assert!(refused("[]").contains("no JWK set"));
-    assert!(refused(r#"{"keys":[]}"#).contains("holds no key"));
-    assert!(refused(r#"{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
-    assert!(refused(r#"{"keys":[{"kty":"RSA","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
+    assert!(error("[]").contains("no JWK set"));
+    assert!(error(r#"{"keys":[]}"#).contains("holds no key"));
+    assert!(error(r#"{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
+    assert!(error(r#"{"keys":[{"kty":"RSA","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
     std::fs::remove_file(&path).unwrap();
     assert!(keys::read(&path).err().unwrap().to_string().contains("cannot read"));
 }

@@ -7,32 +7,32 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::{
-    files::{Files, Wanted},
-    page::{Gone, Limits, Page, Recent as Found},
-    recent::{HasFiles, Recent},
+    cache::{ChangeCache, HasFiles},
+    files::{Query, SegmentFiles},
+    page::{CacheRead as Found, ChangePage, Compacted, ReadLimits},
 };
 use crate::state::TenantId;
 
 /// Word of the tenant's changes: a cheap handle.
 #[derive(Clone)]
-pub struct Feeds(pub(super) Arc<Shared>);
+pub struct Feeds(pub(super) Arc<FeedState>);
 
 /// What the writer and all followers share.
-pub(super) struct Shared {
-    pub(super) files: Files,
-    recent: Mutex<Recent>,
+pub(super) struct FeedState {
+    pub(super) files: SegmentFiles,
+    cache: Mutex<ChangeCache>,
 }
 
 /// The tenant has as many feeds on this member as it may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Full {
+pub struct TooManyFeeds {
     /// So many.
     pub limit: usize,
 }
 
 /// What history has on disk, and who follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Figures {
+pub struct FeedStats {
     /// Bytes of its files.
     pub bytes: u64,
     /// The revision after which they begin.
@@ -40,19 +40,19 @@ pub struct Figures {
     /// How often changes were lost that should have been kept.
     pub lost: u64,
     /// Open feeds.
-    pub followers: u64,
+    pub subscribers: u64,
 }
 
-impl Shared {
+impl FeedState {
     pub(super) fn new(revision: u64, has_files: HasFiles) -> Arc<Self> {
-        Arc::new(Shared {
-            files: Files::default(),
-            recent: Mutex::new(Recent::new(revision, has_files)),
+        Arc::new(FeedState {
+            files: SegmentFiles::default(),
+            cache: Mutex::new(ChangeCache::new(revision, has_files)),
         })
     }
 
-    pub(super) fn recent(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn cache(&self) -> MutexGuard<'_, ChangeCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -60,129 +60,132 @@ impl Feeds {
     /// Follows a tenant's changes, of which `most` may do so at a time.
     ///
     /// # Errors
-    /// [`Full`]
-    pub fn follow(&self, tenant: TenantId, most: usize) -> Result<Follower, Full> {
-        let news = self.0.recent().follow(tenant, most).ok_or(Full { limit: most })?;
-        Ok(Follower {
+    /// [`TooManyFeeds`]
+    pub fn subscribe(&self, tenant: TenantId, limit: usize) -> Result<Subscriber, TooManyFeeds> {
+        let notify = self.0.cache().subscribe(tenant, limit).ok_or(TooManyFeeds { limit })?;
+        Ok(Subscriber {
             shared: Arc::clone(&self.0),
             tenant,
-            news,
+            notify,
         })
     }
 
     /// Ends every feed: the member goes, and its clients go on elsewhere.
     pub fn close(&self) {
-        self.0.recent().close();
+        self.0.cache().close();
     }
 
     /// Lets go of all files but the one that is being written: the disk is needed for what has no other copy here.
-    pub fn give_way(&self) {
-        self.0.files.give_way();
+    pub fn free_disk(&self) {
+        self.0.files.remove_sealed();
     }
 
     /// Bytes of a tenant's changes that are kept in files. Between two writes this does not change, unless the disk is full or damaged.
     pub fn used(&self, tenant: TenantId) -> u64 {
-        self.0.files.ledger().used(tenant)
+        self.0.files.index().used(tenant)
     }
 
     /// What the files have of a tenant, for looks that block.
-    pub fn kept(&self, tenant: TenantId) -> Kept {
-        Kept {
+    pub fn reader(&self, tenant: TenantId) -> HistoryReader {
+        HistoryReader {
             shared: Arc::clone(&self.0),
             tenant,
         }
     }
 
     /// For a scrape.
-    pub fn figures(&self) -> Figures {
-        let (bytes, oldest, lost) = self.0.files.figures();
-        let followers = self.0.recent().followers();
-        Figures {
+    pub fn stats(&self) -> FeedStats {
+        let (bytes, oldest, lost) = self.0.files.stats();
+        let subscribers = self.0.cache().subscribers();
+        FeedStats {
             bytes,
             oldest,
             lost,
-            followers,
+            subscribers,
         }
     }
 }
 
 /// One who follows a tenant's changes.
-pub struct Follower {
-    shared: Arc<Shared>,
+pub struct Subscriber {
+    shared: Arc<FeedState>,
     tenant: TenantId,
-    news: watch::Receiver<()>,
+    notify: watch::Receiver<()>,
 }
 
-impl Follower {
+impl Subscriber {
     /// The last revision whose changes can be seen.
-    pub fn end(&self) -> u64 {
-        self.shared.recent().end()
+    pub fn last_revision(&self) -> u64 {
+        self.shared.cache().end()
     }
 
-    /// What memory has after a revision. [`Follower::news`] tells of what comes later than this look.
-    pub fn recent(&mut self, prefix: &str, after: u64, limits: Limits) -> Found {
-        self.news.mark_unchanged();
-        self.shared.recent().read(self.tenant, prefix, after, limits)
+    /// What memory has after a revision. [`Subscriber::news`] tells of what comes later than this look.
+    pub fn read_cached(&mut self, prefix: &str, after: u64, limits: ReadLimits) -> Found {
+        self.notify.mark_unchanged();
+        self.shared.cache().read(self.tenant, prefix, after, limits)
     }
 
     /// Waits until there is more than the last look has found.
-    pub async fn news(&mut self) {
+    pub async fn changed(&mut self) {
         // The sender stays as long as there is a follower.
-        let _ = self.news.changed().await;
+        let _ = self.notify.changed().await;
     }
 
     /// For looks at files, which block.
-    pub fn files(&self) -> Kept {
-        Kept {
+    pub fn reader(&self) -> HistoryReader {
+        HistoryReader {
             shared: Arc::clone(&self.shared),
             tenant: self.tenant,
         }
     }
 }
 
-impl Drop for Follower {
+impl Drop for Subscriber {
     fn drop(&mut self) {
-        self.shared.recent().leave(self.tenant);
+        self.shared.cache().unsubscribe(self.tenant);
     }
 }
 
 /// What the files have of a tenant.
-pub struct Kept {
-    shared: Arc<Shared>,
+pub struct HistoryReader {
+    shared: Arc<FeedState>,
     tenant: TenantId,
 }
 
-impl Kept {
+impl HistoryReader {
     /// Changes after a revision whose keys begin so. Blocks, as long as the page `is_wanted`.
     ///
     /// # Errors
-    /// [`Gone`]
-    pub fn read(&self, prefix: &str, after: u64, limits: Limits, is_wanted: &dyn Fn() -> bool) -> Result<Page, Gone> {
-        let wanted = Wanted {
+    /// [`Compacted`]
+    pub fn read(&self, prefix: &str, after: u64, limits: ReadLimits, should_continue: &dyn Fn() -> bool) -> Result<ChangePage, Compacted> {
+        let query = Query {
             tenant: self.tenant,
             prefix,
             after,
             limits,
         };
-        self.shared.files.read(wanted, is_wanted).map_err(|gone| self.or_in_memory(gone))
+        self.shared
+            .files
+            .read(query, should_continue)
+            .map_err(|compacted| self.extend_by_cache(compacted))
     }
 
     /// The last revision before this moment, Unix milliseconds. Blocks.
     ///
     /// # Errors
-    /// [`Gone`]
-    pub fn before(&self, time_ms: u64) -> Result<u64, Gone> {
+    /// [`Compacted`]
+    pub fn revision_before(&self, time_ms: u64) -> Result<u64, Compacted> {
         self.shared
             .files
-            .before(self.tenant, time_ms)
-            .map_err(|gone| self.or_in_memory(gone))
+            .revision_before(self.tenant, time_ms)
+            .map_err(|compacted| self.extend_by_cache(compacted))
     }
 
     /// What the files have lost may be in memory still.
-    fn or_in_memory(&self, gone: Gone) -> Gone {
-        let whole_after = self.shared.recent().whole_after(self.tenant);
-        Gone {
-            oldest: gone.oldest.min(whole_after),
+    fn extend_by_cache(&self, compacted: Compacted) -> Compacted {
+        let complete_after = self.shared.cache().complete_after(self.tenant);
+        Compacted {
+            oldest: compacted.oldest.min(complete_after),
         }
     }
 }

@@ -5,13 +5,13 @@ use std::{convert::Infallible, sync::Arc};
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::contents::Moment;
-use crate::state::{Change, ChangeKind, Changes, TenantId};
+use super::footer::Position;
+use crate::state::{Change, ChangeBatch, ChangeKind, TenantId};
 
 /// The bytes of a head.
-pub(super) const HEAD: usize = 40;
+pub(super) const HEADER_BYTES: usize = 40;
 /// Of a body that is copied with others before it is written; a longer value is written from where it is.
-const SMALL: usize = 32 << 10;
+const MAX_COPY_BYTES: usize = 32 << 10;
 
 const MARK: u8 = 0;
 const PUT: u8 = 1;
@@ -25,13 +25,13 @@ const REPLACES_EXPIRED: u8 = 2;
 
 /// What a frame is, and how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct FrameHeader {
     /// None: a mark.
     pub(super) kind: Option<ChangeKind>,
     flags: u8,
-    key: u16,
-    header: u32,
-    value: u32,
+    key_len: u16,
+    header_len: u32,
+    value_len: u32,
     pub(super) tenant: TenantId,
     /// Of a mark: that of the state with the batch.
     pub(super) revision: u64,
@@ -39,10 +39,10 @@ pub(super) struct Head {
     crc: u32,
 }
 
-impl Head {
+impl FrameHeader {
     /// The head that these bytes are; none when they are none.
-    pub(super) fn read(mut bytes: &[u8]) -> Option<Head> {
-        if bytes.len() < HEAD {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<FrameHeader> {
+        if bytes.len() < HEADER_BYTES {
             return None;
         }
         let checksum = bytes.get_u32();
@@ -58,12 +58,12 @@ impl Head {
             EVICT => Some(ChangeKind::Evict),
             _ => return None,
         };
-        Some(Head {
+        Some(FrameHeader {
             kind,
             flags: bytes.get_u8(),
-            key: bytes.get_u16(),
-            header: bytes.get_u32(),
-            value: bytes.get_u32(),
+            key_len: bytes.get_u16(),
+            header_len: bytes.get_u32(),
+            value_len: bytes.get_u32(),
             tenant: TenantId(bytes.get_u32()),
             revision: bytes.get_u64(),
             time_ms: bytes.get_u64(),
@@ -71,49 +71,49 @@ impl Head {
         })
     }
 
-    fn write(&self, into: &mut Vec<u8>) {
-        let mut head = Vec::with_capacity(HEAD);
-        head.put_u32(self.crc);
-        head.put_u8(match self.kind {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let mut header = Vec::with_capacity(HEADER_BYTES);
+        header.put_u32(self.crc);
+        header.put_u8(match self.kind {
             None => MARK,
             Some(ChangeKind::Put) => PUT,
             Some(ChangeKind::Delete) => DELETE,
             Some(ChangeKind::Expire) => EXPIRE,
             Some(ChangeKind::Evict) => EVICT,
         });
-        head.put_u8(self.flags);
-        head.put_u16(self.key);
-        head.put_u32(self.header);
-        head.put_u32(self.value);
-        head.put_u32(self.tenant.0);
-        head.put_u64(self.revision);
-        head.put_u64(self.time_ms);
-        into.put_u32(crc32c::crc32c(&head));
-        into.extend_from_slice(&head);
+        header.put_u8(self.flags);
+        header.put_u16(self.key_len);
+        header.put_u32(self.header_len);
+        header.put_u32(self.value_len);
+        header.put_u32(self.tenant.0);
+        header.put_u64(self.revision);
+        header.put_u64(self.time_ms);
+        out.put_u32(crc32c::crc32c(&header));
+        out.extend_from_slice(&header);
     }
 
     /// When it was.
-    pub(super) fn moment(&self) -> Moment {
-        Moment {
+    pub(super) fn position(&self) -> Position {
+        Position {
             revision: self.revision,
             time_ms: self.time_ms,
         }
     }
 
     /// The bytes behind the head.
-    pub(super) fn body(&self) -> u64 {
-        u64::from(self.key) + u64::from(self.header) + u64::from(self.value)
+    pub(super) fn body_len(&self) -> u64 {
+        u64::from(self.key_len) + u64::from(self.header_len) + u64::from(self.value_len)
     }
 
     /// Whether this is the body that was written with the head.
-    pub(super) fn is_of(&self, body: &[u8]) -> bool {
+    pub(super) fn matches_body(&self, body: &[u8]) -> bool {
         crc32c::crc32c(body) == self.crc
     }
 
-    /// The change, of a body that [`Head::is_of`].
-    pub(super) fn change(&self, kind: ChangeKind, mut body: Bytes) -> Option<Change> {
-        let key = body.split_to(usize::from(self.key));
-        let header = body.split_to(usize::try_from(self.header).ok()?);
+    /// The change, of a body that [`FrameHeader::matches_body`].
+    pub(super) fn to_change(&self, kind: ChangeKind, mut body: Bytes) -> Option<Change> {
+        let key = body.split_to(usize::from(self.key_len));
+        let header = body.split_to(usize::try_from(self.header_len).ok()?);
         Some(Change {
             tenant: self.tenant,
             key: Arc::from(std::str::from_utf8(&key).ok()?),
@@ -128,48 +128,48 @@ impl Head {
 }
 
 /// The revision before a batch, as its mark says.
-pub(super) fn before(mut mark: &[u8]) -> Option<u64> {
+pub(super) fn mark_start(mut mark: &[u8]) -> Option<u64> {
     (mark.len() >= 8).then(|| mark.get_u64())
 }
 
 /// The bytes of a change's frame.
-pub(super) fn length(change: &Change) -> u64 {
-    HEAD as u64 + change.bytes()
+pub(super) fn encoded_len(change: &Change) -> u64 {
+    HEADER_BYTES as u64 + change.bytes()
 }
 
 /// A batch in one piece, for another member.
-pub(crate) fn pack(changes: &Changes) -> Bytes {
-    let (mut packed, mut spare) = (Vec::new(), Vec::new());
-    let written = write(changes, &mut spare, |piece| {
-        packed.extend_from_slice(piece);
+pub(crate) fn encode_batch(changes: &ChangeBatch) -> Bytes {
+    let (mut encoded, mut buffer) = (Vec::new(), Vec::new());
+    let written = write(changes, &mut buffer, |chunk| {
+        encoded.extend_from_slice(chunk);
         Ok::<_, Infallible>(())
     });
     match written {
-        Ok(()) => packed.into(),
+        Ok(()) => encoded.into(),
         Err(never) => match never {},
     }
 }
 
 /// The batch that was packed; none when this is none.
-pub(crate) fn unpack(mut bytes: Bytes) -> Option<Changes> {
-    let mut list = Vec::new();
+pub(crate) fn decode_batch(mut bytes: Bytes) -> Option<ChangeBatch> {
+    let mut changes = Vec::new();
     loop {
-        let head = Head::read(bytes.get(..HEAD)?)?;
-        let length = usize::try_from(head.body()).ok()?;
-        bytes.advance(HEAD);
+        let header = FrameHeader::decode(bytes.get(..HEADER_BYTES)?)?;
+        let length = usize::try_from(header.body_len()).ok()?;
+        bytes.advance(HEADER_BYTES);
         let body = (bytes.len() >= length).then(|| bytes.split_to(length))?;
-        if !head.is_of(&body) {
+        if !header.matches_body(&body) {
             return None;
         }
-        match head.kind {
-            Some(kind) => list.push(head.change(kind, body)?),
+        match header.kind {
+            Some(kind) => changes.push(header.to_change(kind, body)?),
             None => {
-                return Some(Changes {
-                    before: before(&body)?,
-                    after: head.revision,
-                    time_ms: head.time_ms,
-                    list,
-                    deleted: Vec::new(),
+                return Some(ChangeBatch {
+                    before: mark_start(&body)?,
+                    after: header.revision,
+                    time_ms: header.time_ms,
+                    changes,
+                    deleted_tenants: Vec::new(),
                 });
             }
         }
@@ -177,67 +177,67 @@ pub(crate) fn unpack(mut bytes: Bytes) -> Option<Changes> {
 }
 
 /// The same frame again.
-pub(super) fn copy(head: &Head, body: &[u8], into: &mut Vec<u8>) {
-    head.write(into);
-    into.extend_from_slice(body);
+pub(super) fn write_frame(header: &FrameHeader, body: &[u8], out: &mut Vec<u8>) {
+    header.encode(out);
+    out.extend_from_slice(body);
 }
 
 /// The end of a batch that lies behind the revision `before`.
-pub(super) fn mark(before: u64, end: Moment, into: &mut Vec<u8>) {
+pub(super) fn write_mark(before: u64, end: Position, out: &mut Vec<u8>) {
     let before = before.to_be_bytes();
-    let mark = Head {
+    let mark = FrameHeader {
         kind: None,
         flags: 0,
-        key: 0,
-        header: 8,
-        value: 0,
+        key_len: 0,
+        header_len: 8,
+        value_len: 0,
         tenant: TenantId(0),
         revision: end.revision,
         time_ms: end.time_ms,
         crc: crc32c::crc32c(&before),
     };
-    mark.write(into);
-    into.extend_from_slice(&before);
+    mark.encode(out);
+    out.extend_from_slice(&before);
 }
 
 /// Gives the frames of a batch to `write`, in pieces. `spare` is memory for them.
-pub(super) fn write<E>(changes: &Changes, spare: &mut Vec<u8>, mut write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
-    spare.clear();
-    for change in &changes.list {
+pub(super) fn write<E>(changes: &ChangeBatch, buffer: &mut Vec<u8>, mut write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+    buffer.clear();
+    for change in &changes.changes {
         let value = change.value.as_deref().unwrap_or_default();
         let crc = crc32c::crc32c(change.key.as_bytes());
         let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, &change.header), value);
         // A key has 2,048 bytes at most, a value 8 MiB.
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let head = Head {
+        let header = FrameHeader {
             kind: Some(change.kind),
             flags: change.value.as_ref().map_or(0, |_| HAS_VALUE) | if change.replaces_expired { REPLACES_EXPIRED } else { 0 },
-            key: u16::try_from(change.key.len()).unwrap_or(u16::MAX),
-            header: length(&change.header),
-            value: length(value),
+            key_len: u16::try_from(change.key.len()).unwrap_or(u16::MAX),
+            header_len: length(&change.header),
+            value_len: length(value),
             tenant: change.tenant,
             revision: change.revision,
             time_ms: change.time_ms,
             crc,
         };
-        head.write(spare);
-        spare.extend_from_slice(change.key.as_bytes());
-        spare.extend_from_slice(&change.header);
-        if value.len() <= SMALL {
-            spare.extend_from_slice(value);
+        header.encode(buffer);
+        buffer.extend_from_slice(change.key.as_bytes());
+        buffer.extend_from_slice(&change.header);
+        if value.len() <= MAX_COPY_BYTES {
+            buffer.extend_from_slice(value);
         }
-        if spare.len() + value.len() > SMALL {
-            write(spare)?;
-            spare.clear();
+        if buffer.len() + value.len() > MAX_COPY_BYTES {
+            write(buffer)?;
+            buffer.clear();
         }
-        if value.len() > SMALL {
+        if value.len() > MAX_COPY_BYTES {
             write(value)?;
         }
     }
-    let end = Moment {
+    let end = Position {
         revision: changes.after,
         time_ms: changes.time_ms,
     };
-    mark(changes.before, end, spare);
-    write(spare)
+    write_mark(changes.before, end, buffer);
+    write(buffer)
 }

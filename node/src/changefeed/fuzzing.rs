@@ -2,40 +2,43 @@
 
 use bytes::Bytes;
 
-use super::frame::{HEAD, Head, before, write};
-use crate::state::Changes;
+use super::frame::{FrameHeader, HEADER_BYTES, mark_start, write};
+use crate::state::ChangeBatch;
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("history", history)];
 
 /// A head without its checksum, which is made to fit, and what stands behind it.
 fn history(bytes: &[u8]) {
-    let _ = before(bytes);
-    let Some((head, rest)) = bytes.split_at_checked(HEAD - 4) else {
+    let _ = mark_start(bytes);
+    let Some((header, rest)) = bytes.split_at_checked(HEADER_BYTES - 4) else {
         return;
     };
-    let Some(head) = Head::read(&[&crc32c::crc32c(head).to_be_bytes(), head].concat()) else {
+    let Some(header) = FrameHeader::decode(&[&crc32c::crc32c(header).to_be_bytes(), header].concat()) else {
         return;
     };
-    let Some(body) = usize::try_from(head.body()).ok().and_then(|length| rest.get(..length)) else {
+    let Some(body) = usize::try_from(header.body_len()).ok().and_then(|length| rest.get(..length)) else {
         return;
     };
-    let Some(change) = head.kind.and_then(|kind| head.change(kind, Bytes::copy_from_slice(body))) else {
+    let Some(change) = header.kind.and_then(|kind| header.to_change(kind, Bytes::copy_from_slice(body))) else {
         return;
     };
-    let changes = Changes {
+    let changes = ChangeBatch {
         before: 0,
-        after: head.revision,
-        time_ms: head.time_ms,
-        list: vec![change],
-        deleted: Vec::new(),
+        after: header.revision,
+        time_ms: header.time_ms,
+        changes: vec![change],
+        deleted_tenants: Vec::new(),
     };
     let mut written = Vec::new();
-    let Ok(()) = write(&changes, &mut Vec::new(), |piece| {
-        written.extend_from_slice(piece);
+    let Ok(()) = write(&changes, &mut Vec::new(), |chunk| {
+        written.extend_from_slice(chunk);
         Ok::<_, std::convert::Infallible>(())
     });
-    let again = Head::read(&written[..HEAD]).unwrap();
-    let body = Bytes::copy_from_slice(&written[HEAD..HEAD + usize::try_from(again.body()).unwrap()]);
-    assert!(again.is_of(&body));
-    assert_eq!(again.kind.and_then(|kind| again.change(kind, body)).as_ref(), changes.list.first());
+    let decoded = FrameHeader::decode(&written[..HEADER_BYTES]).unwrap();
+    let body = Bytes::copy_from_slice(&written[HEADER_BYTES..HEADER_BYTES + usize::try_from(decoded.body_len()).unwrap()]);
+    assert!(decoded.matches_body(&body));
+    assert_eq!(
+        decoded.kind.and_then(|kind| decoded.to_change(kind, body)).as_ref(),
+        changes.changes.first()
+    );
 }

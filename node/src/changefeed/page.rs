@@ -1,10 +1,10 @@
 //! What a reader asks for, and what it gets: some changes, and from where to go on. Absent: where they come from.
 
-use crate::state::{Change, Changes};
+use crate::state::{Change, ChangeBatch};
 
 /// How much at a time. The first change comes whatever its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct ReadLimits {
     /// Changes, at least 1.
     pub changes: usize,
     /// Bytes of keys, headers and values.
@@ -13,7 +13,7 @@ pub struct Limits {
 
 /// Changes of a tenant, in the order of their revisions.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Page {
+pub struct ChangePage {
     /// They may be none although there are more: then much of other tenants was passed.
     pub changes: Vec<Change>,
     /// What comes next lies after this revision.
@@ -23,25 +23,27 @@ pub struct Page {
     bytes: u64,
 }
 
-impl Page {
+impl ChangePage {
     /// An empty one after this revision.
     pub(super) fn after(revision: u64) -> Self {
-        Page {
+        ChangePage {
             through: revision,
-            ..Page::default()
+            ..ChangePage::default()
         }
     }
 
     /// Whether a change of so many bytes may still come.
-    pub(super) fn has_room(&self, limits: Limits, bytes: u64) -> bool {
+    pub(super) fn fits(&self, limits: ReadLimits, bytes: u64) -> bool {
         self.changes.is_empty() || (self.changes.len() < limits.changes && self.bytes + bytes <= limits.bytes)
     }
 
     /// What another member has, as far as this one is: who may see later changes is not known here yet.
-    pub fn told(changes: Changes, end: u64) -> Self {
-        let Changes { after, mut list, .. } = changes;
+    pub fn from_remote(changes: ChangeBatch, end: u64) -> Self {
+        let ChangeBatch {
+            after, changes: mut list, ..
+        } = changes;
         list.truncate(list.partition_point(|change| change.revision <= end));
-        Page {
+        ChangePage {
             through: after.min(end),
             bytes: list.iter().map(Change::bytes).sum(),
             changes: list,
@@ -58,9 +60,9 @@ impl Page {
 
 /// What memory has.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Recent {
+pub enum CacheRead {
     /// All there is after the revision, or a part of it.
-    Page(Page),
+    Page(ChangePage),
     /// Not everything after the revision: the files may have it.
     Behind,
     /// The member follows the group no longer.
@@ -69,7 +71,7 @@ pub enum Recent {
 
 /// The changes after a revision are not all kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gone {
+pub struct Compacted {
     /// Those after this one are.
     pub oldest: u64,
 }

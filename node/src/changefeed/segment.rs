@@ -15,30 +15,30 @@ use std::{
 use bytes::{Buf, BufMut, Bytes};
 
 use super::{
-    contents::{Contents, Moment, TAIL},
-    frame::{HEAD, Head, before},
+    footer::{Footer, Position, TRAILER_BYTES},
+    frame::{FrameHeader, HEADER_BYTES, mark_start},
 };
 
 const MAGIC: &[u8; 8] = b"kvfl-chg";
 const FORMAT: u32 = 1;
 /// The bytes before the first frame.
-pub(super) const START: u64 = 32;
+pub(super) const FILE_HEADER_BYTES: u64 = 32;
 /// Between two places that are remembered.
-const APART: u64 = 64 << 10;
+const SEEK_INTERVAL_BYTES: u64 = 64 << 10;
 /// What a reader takes from the file at once.
-const BUFFER: usize = 32 << 10;
+const READ_BUFFER_BYTES: usize = 32 << 10;
 
 /// A place between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Point {
+pub(super) struct Boundary {
     pub(super) revision: u64,
     pub(super) time_ms: u64,
     pub(super) offset: u64,
 }
 
-impl Point {
-    pub(super) fn moment(&self) -> Moment {
-        Moment {
+impl Boundary {
+    pub(super) fn position(&self) -> Position {
+        Position {
             revision: self.revision,
             time_ms: self.time_ms,
         }
@@ -50,33 +50,33 @@ pub(super) struct Segment {
     path: PathBuf,
     file: File,
     /// Where it begins.
-    pub(super) first: Point,
+    pub(super) first: Boundary,
     /// Up to where readers may read.
     end: AtomicU64,
     /// Some places in it, as far as anyone has come.
-    points: Mutex<Vec<Point>>,
+    boundaries: Mutex<Vec<Boundary>>,
 }
 
 impl Segment {
     /// A new one, for what comes after this.
-    pub(super) fn create(directory: &Path, after: Moment) -> io::Result<Segment> {
+    pub(super) fn create(directory: &Path, after: Position) -> io::Result<Segment> {
         let path = path_of(directory, after.revision);
-        Segment::create_under(&path, path.clone(), after)
+        Segment::create_at(&path, path.clone(), after)
     }
 
-    /// The same under another name, until it is given its own: [`Segment::take_name`].
-    pub(super) fn create_aside(directory: &Path, after: Moment) -> io::Result<Segment> {
-        Segment::create_under(&directory.join(ASIDE), path_of(directory, after.revision), after)
+    /// The same under another name, until it is given its own: [`Segment::persist`].
+    pub(super) fn create_temp(directory: &Path, after: Position) -> io::Result<Segment> {
+        Segment::create_at(&directory.join(TEMP_FILE), path_of(directory, after.revision), after)
     }
 
-    fn create_under(name: &Path, path: PathBuf, after: Moment) -> io::Result<Segment> {
-        let Moment { revision, time_ms } = after;
+    fn create_at(create_path: &Path, path: PathBuf, after: Position) -> io::Result<Segment> {
+        let Position { revision, time_ms } = after;
         // Not truncated: someone may still read the one before.
-        match std::fs::remove_file(name) {
+        match std::fs::remove_file(create_path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let file = File::options().read(true).write(true).create_new(true).open(name)?;
+        let file = File::options().read(true).write(true).create_new(true).open(create_path)?;
         let mut header = Vec::with_capacity(32);
         header.put_slice(MAGIC);
         header.put_u32(FORMAT);
@@ -84,16 +84,16 @@ impl Segment {
         header.put_u64(time_ms);
         header.put_u32(crc32c::crc32c(&header));
         file.write_all_at(&header, 0)?;
-        Ok(Segment::of(path, file, revision, time_ms))
+        Ok(Segment::new(path, file, revision, time_ms))
     }
 
     /// Takes the place of the file whose name it is to have.
-    pub(super) fn take_name(&self) -> io::Result<()> {
-        std::fs::rename(self.path.with_file_name(ASIDE), &self.path)
+    pub(super) fn persist(&self) -> io::Result<()> {
+        std::fs::rename(self.path.with_file_name(TEMP_FILE), &self.path)
     }
 
     /// The one that this file is, and what it has if that stands in it; none when it is none, or of another format.
-    pub(super) fn open(path: PathBuf) -> io::Result<Option<(Segment, Option<Contents>)>> {
+    pub(super) fn open(path: PathBuf) -> io::Result<Option<(Segment, Option<Footer>)>> {
         let file = File::options().read(true).write(true).open(&path)?;
         let mut bytes = [0; 32];
         match file.read_exact_at(&mut bytes, 0) {
@@ -104,48 +104,48 @@ impl Segment {
             return Ok(None);
         };
         let mut fields = content;
-        let is_ours = crc32c::crc32c(content) == checksum.get_u32() && content.starts_with(MAGIC);
+        let is_valid = crc32c::crc32c(content) == checksum.get_u32() && content.starts_with(MAGIC);
         fields.advance(MAGIC.len());
-        if !is_ours || fields.get_u32() != FORMAT {
+        if !is_valid || fields.get_u32() != FORMAT {
             return Ok(None);
         }
         let (revision, time_ms) = (fields.get_u64(), fields.get_u64());
-        let segment = Segment::of(path, file, revision, time_ms);
-        segment.show(segment.file.metadata()?.len().max(START));
-        let contents = segment.contents()?;
-        if let Some((offset, _)) = &contents {
-            segment.show(*offset);
+        let segment = Segment::new(path, file, revision, time_ms);
+        segment.publish(segment.file.metadata()?.len().max(FILE_HEADER_BYTES));
+        let footer = segment.read_footer()?;
+        if let Some((offset, _)) = &footer {
+            segment.publish(*offset);
         }
-        Ok(Some((segment, contents.map(|(_, contents)| contents))))
+        Ok(Some((segment, footer.map(|(_, footer)| footer))))
     }
 
     /// What stands behind the frames of a finished file, and where.
-    fn contents(&self) -> io::Result<Option<(u64, Contents)>> {
+    fn read_footer(&self) -> io::Result<Option<(u64, Footer)>> {
         let end = self.end();
-        let Some(tail_at) = end.checked_sub(TAIL as u64).filter(|at| *at >= START) else {
+        let Some(trailer_offset) = end.checked_sub(TRAILER_BYTES as u64).filter(|start| *start >= FILE_HEADER_BYTES) else {
             return Ok(None);
         };
-        let mut tail = [0; TAIL];
-        self.file.read_exact_at(&mut tail, tail_at)?;
-        let offset = Contents::offset(&tail).filter(|offset| (START..tail_at).contains(offset));
+        let mut trailer = [0; TRAILER_BYTES];
+        self.file.read_exact_at(&mut trailer, trailer_offset)?;
+        let offset = Footer::offset(&trailer).filter(|offset| (FILE_HEADER_BYTES..trailer_offset).contains(offset));
         let Some(offset) = offset else { return Ok(None) };
         let mut bytes = vec![0; usize::try_from(end - offset).unwrap_or_default()];
         self.file.read_exact_at(&mut bytes, offset)?;
-        Ok(Contents::decode(&bytes, self.first.revision).map(|contents| (offset, contents)))
+        Ok(Footer::decode(&bytes, self.first.revision).map(|footer| (offset, footer)))
     }
 
-    fn of(path: PathBuf, file: File, revision: u64, time_ms: u64) -> Segment {
-        let first = Point {
+    fn new(path: PathBuf, file: File, revision: u64, time_ms: u64) -> Segment {
+        let first = Boundary {
             revision,
             time_ms,
-            offset: START,
+            offset: FILE_HEADER_BYTES,
         };
         Segment {
             path,
             file,
             first,
-            end: AtomicU64::new(START),
-            points: Mutex::default(),
+            end: AtomicU64::new(FILE_HEADER_BYTES),
+            boundaries: Mutex::default(),
         }
     }
 
@@ -155,16 +155,16 @@ impl Segment {
     }
 
     /// Lets readers read up to here.
-    pub(super) fn show(&self, end: u64) {
+    pub(super) fn publish(&self, end: u64) {
         self.end.store(end, Ordering::Release);
     }
 
-    pub(super) fn write(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.file.write_all_at(bytes, at)
+    pub(super) fn write(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.file.write_all_at(bytes, offset)
     }
 
     /// Takes away what lies behind the place up to which readers may read.
-    pub(super) fn cut(&self) -> io::Result<()> {
+    pub(super) fn truncate(&self) -> io::Result<()> {
         self.file.set_len(self.end())
     }
 
@@ -173,9 +173,9 @@ impl Segment {
     }
 
     /// Writes behind the frames what they are. Nothing is written to it after that.
-    pub(super) fn describe(&self, contents: &Contents) -> io::Result<()> {
+    pub(super) fn write_footer(&self, footer: &Footer) -> io::Result<()> {
         let end = self.end();
-        self.write(&contents.encode(end), end)?;
+        self.write(&footer.encode(end), end)?;
         self.flush()
     }
 
@@ -189,30 +189,29 @@ impl Segment {
     }
 
     /// The last place that is known and is good for this.
-    pub(super) fn place(&self, good: impl Fn(&Point) -> bool) -> Point {
-        let points = self.points.lock().unwrap_or_else(PoisonError::into_inner);
-        let behind = points.partition_point(good);
-        behind
-            .checked_sub(1)
-            .and_then(|last| points.get(last))
+    pub(super) fn seek(&self, is_before: impl Fn(&Boundary) -> bool) -> Boundary {
+        let boundaries = self.boundaries.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = boundaries.partition_point(is_before);
+        next.checked_sub(1)
+            .and_then(|last| boundaries.get(last))
             .copied()
             .unwrap_or(self.first)
     }
 
-    fn remember(&self, point: Point) {
-        let mut points = self.points.lock().unwrap_or_else(PoisonError::into_inner);
-        if points.last().map_or(START, |last| last.offset) + APART <= point.offset {
-            points.push(point);
+    fn index_boundary(&self, boundary: Boundary) {
+        let mut boundaries = self.boundaries.lock().unwrap_or_else(PoisonError::into_inner);
+        if boundaries.last().map_or(FILE_HEADER_BYTES, |last| last.offset) + SEEK_INTERVAL_BYTES <= boundary.offset {
+            boundaries.push(boundary);
         }
     }
 
     /// Its frames from this place on.
-    pub(super) fn walk(&self, from: Point) -> Walk<'_> {
-        Walk {
+    pub(super) fn cursor(&self, from: Boundary) -> Cursor<'_> {
+        Cursor {
             segment: self,
             file: BufReader::with_capacity(
-                BUFFER,
-                At {
+                READ_BUFFER_BYTES,
+                OffsetReader {
                     file: &self.file,
                     offset: from.offset,
                 },
@@ -225,84 +224,84 @@ impl Segment {
 }
 
 /// The name of a file that is not whole yet.
-pub(super) const ASIDE: &str = "next.part";
+pub(super) const TEMP_FILE: &str = "next.part";
 
 fn path_of(directory: &Path, revision: u64) -> PathBuf {
     directory.join(format!("{revision:020}.seg"))
 }
 
 /// What stands at a place.
-pub(super) enum Step {
+pub(super) enum Frame {
     /// A change; its body has not been read.
-    Change(Head),
+    Change(FrameHeader),
     /// The end of a batch.
-    Mark(Point),
+    Mark(Boundary),
     /// The end of what may be read.
     End,
 }
 
 /// A way through the frames of a segment.
-pub(super) struct Walk<'s> {
+pub(super) struct Cursor<'s> {
     segment: &'s Segment,
-    file: BufReader<At<'s>>,
+    file: BufReader<OffsetReader<'s>>,
     offset: u64,
     end: u64,
     /// The last place between two batches.
-    pub(super) reached: Point,
+    pub(super) reached: Boundary,
 }
 
-fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+fn corrupt(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.to_owned())
 }
 
-impl Walk<'_> {
+impl Cursor<'_> {
     /// The next frame. The body of a change must then be taken or passed.
     ///
     /// # Errors
     /// When it cannot be read, or is not what was written.
-    pub(super) fn step(&mut self) -> io::Result<Step> {
+    pub(super) fn next_frame(&mut self) -> io::Result<Frame> {
         if self.offset >= self.end {
-            return Ok(Step::End);
+            return Ok(Frame::End);
         }
-        let mut head = [0; HEAD];
-        self.file.read_exact(&mut head)?;
-        let head = Head::read(&head).ok_or_else(|| damaged("a frame has no head"))?;
-        if self.offset + HEAD as u64 + head.body() > self.end {
-            return Err(damaged("a frame is longer than its file"));
+        let mut header = [0; HEADER_BYTES];
+        self.file.read_exact(&mut header)?;
+        let header = FrameHeader::decode(&header).ok_or_else(|| corrupt("a frame has no head"))?;
+        if self.offset + HEADER_BYTES as u64 + header.body_len() > self.end {
+            return Err(corrupt("a frame is longer than its file"));
         }
-        self.offset += HEAD as u64;
-        if head.kind.is_some() {
-            return Ok(Step::Change(head));
+        self.offset += HEADER_BYTES as u64;
+        if header.kind.is_some() {
+            return Ok(Frame::Change(header));
         }
-        let mark = self.body(&head)?;
-        if before(&mark) != Some(self.reached.revision) {
-            return Err(damaged("a batch does not begin where the one before has ended"));
+        let mark = self.read_body(&header)?;
+        if mark_start(&mark) != Some(self.reached.revision) {
+            return Err(corrupt("a batch does not begin where the one before has ended"));
         }
-        self.reached = Point {
-            revision: head.revision,
-            time_ms: head.time_ms,
+        self.reached = Boundary {
+            revision: header.revision,
+            time_ms: header.time_ms,
             offset: self.offset,
         };
-        self.segment.remember(self.reached);
-        Ok(Step::Mark(self.reached))
+        self.segment.index_boundary(self.reached);
+        Ok(Frame::Mark(self.reached))
     }
 
     /// Takes the body of the change.
-    pub(super) fn body(&mut self, head: &Head) -> io::Result<Bytes> {
-        let mut body = vec![0; usize::try_from(head.body()).unwrap_or_default()];
+    pub(super) fn read_body(&mut self, header: &FrameHeader) -> io::Result<Bytes> {
+        let mut body = vec![0; usize::try_from(header.body_len()).unwrap_or_default()];
         self.file.read_exact(&mut body)?;
-        self.offset += head.body();
-        if head.is_of(&body) {
+        self.offset += header.body_len();
+        if header.matches_body(&body) {
             Ok(body.into())
         } else {
-            Err(damaged("a body is not the one that was written"))
+            Err(corrupt("a body is not the one that was written"))
         }
     }
 
     /// Passes the body of the change.
-    pub(super) fn pass(&mut self, head: &Head) -> io::Result<()> {
-        self.offset += head.body();
-        self.file.seek_relative(i64::try_from(head.body()).unwrap_or(i64::MAX))
+    pub(super) fn skip_body(&mut self, header: &FrameHeader) -> io::Result<()> {
+        self.offset += header.body_len();
+        self.file.seek_relative(i64::try_from(header.body_len()).unwrap_or(i64::MAX))
     }
 
     /// How far it has come, bytes.
@@ -312,24 +311,24 @@ impl Walk<'_> {
 }
 
 /// A reader of a shared file with a place of its own.
-struct At<'f> {
+struct OffsetReader<'f> {
     file: &'f File,
     offset: u64,
 }
 
-impl Read for At<'_> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let length = self.file.read_at(into, self.offset)?;
+impl Read for OffsetReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.file.read_at(buffer, self.offset)?;
         self.offset += length as u64;
         Ok(length)
     }
 }
 
-impl Seek for At<'_> {
+impl Seek for OffsetReader<'_> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let moved = match to {
             SeekFrom::Start(offset) => Some(offset),
-            SeekFrom::Current(by) => self.offset.checked_add_signed(by),
+            SeekFrom::Current(delta) => self.offset.checked_add_signed(delta),
             SeekFrom::End(_) => None,
         };
         self.offset = moved.ok_or(io::ErrorKind::InvalidInput)?;

@@ -10,29 +10,29 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{page::Recent, *};
-use crate::state::{Change, ChangeKind, Changes, Keeper, TenantId};
+use super::{page::CacheRead, *};
+use crate::state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId};
 
 const ACME: TenantId = TenantId(1);
 const OTHER: TenantId = TenantId(2);
-const BOUNDS: Bounds = Bounds {
+const LIMITS: HistoryLimits = HistoryLimits {
     bytes: 64 << 20,
     retention: None,
 };
-const ALL: Limits = Limits {
+const ALL: ReadLimits = ReadLimits {
     changes: usize::MAX,
     bytes: u64::MAX,
 };
 
 /// What tenants are owed: an hour, and so many bytes.
 #[derive(Clone, Default)]
-struct Terms {
+struct FakePolicy {
     bytes: Arc<AtomicU64>,
     /// Is no more, from the next start on.
     deleted: Option<TenantId>,
 }
 
-impl Owed for Terms {
+impl RetentionPolicy for FakePolicy {
     fn bytes(&self, tenant: TenantId) -> Option<u64> {
         (self.deleted != Some(tenant)).then(|| self.bytes.load(Ordering::Relaxed))
     }
@@ -56,92 +56,98 @@ fn change(tenant: TenantId, revision: u64, value: usize) -> Change {
 }
 
 /// A batch of one change of this tenant for each revision after `before`.
-fn batch(tenant: TenantId, before: u64, after: u64, value: usize) -> Changes {
-    Changes {
+fn batch(tenant: TenantId, before: u64, after: u64, value: usize) -> ChangeBatch {
+    ChangeBatch {
         before,
         after,
         time_ms: after * 1_000,
-        list: (before + 1..=after).map(|revision| change(tenant, revision, value)).collect(),
-        deleted: Vec::new(),
+        changes: (before + 1..=after).map(|revision| change(tenant, revision, value)).collect(),
+        deleted_tenants: Vec::new(),
     }
 }
 
-struct Kept {
+struct Fixture {
     directory: tempfile::TempDir,
-    writer: Option<Writer>,
+    writer: Option<HistoryWriter>,
     feeds: Feeds,
-    bounds: Bounds,
-    terms: Terms,
+    history_limits: HistoryLimits,
+    policy: FakePolicy,
 }
 
-impl Kept {
-    fn new(bounds: Bounds) -> Self {
+impl Fixture {
+    fn new(history_limits: HistoryLimits) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let terms = Terms::default();
-        terms.bytes.store(1 << 30, Ordering::Relaxed);
-        let (writer, feeds) = open(directory.path().to_owned(), bounds, Box::new(terms.clone()), 0, 0);
-        Kept {
+        let policy = FakePolicy::default();
+        policy.bytes.store(1 << 30, Ordering::Relaxed);
+        let (writer, feeds) = open(directory.path().to_owned(), history_limits, Box::new(policy.clone()), 0, 0);
+        Fixture {
             directory,
             writer: Some(writer),
             feeds,
-            bounds,
-            terms,
+            history_limits,
+            policy,
         }
     }
 
-    fn writer(&mut self) -> &mut Writer {
+    fn writer(&mut self) -> &mut HistoryWriter {
         self.writer.as_mut().unwrap()
     }
 
     /// The state machine applies a batch.
-    fn apply(&mut self, changes: Changes) {
+    fn apply(&mut self, changes: ChangeBatch) {
         let after = changes.after;
         self.writer().prepare(changes);
-        self.writer().reached(after);
+        self.writer().commit(after);
     }
 
     /// The member starts again, and its store is at this revision.
     fn restart(&mut self, revision: u64) {
         self.writer = None;
-        let owed = Box::new(self.terms.clone());
-        let (writer, feeds) = open(self.directory.path().to_owned(), self.bounds, owed, revision, revision * 1_000);
+        let policy = Box::new(self.policy.clone());
+        let (writer, feeds) = open(
+            self.directory.path().to_owned(),
+            self.history_limits,
+            policy,
+            revision,
+            revision * 1_000,
+        );
         (self.writer, self.feeds) = (Some(writer), feeds);
     }
 
     /// What the files have after a revision, all pages together.
-    fn files(&self, tenant: TenantId, mut after: u64, limits: Limits) -> Result<Vec<u64>, Gone> {
-        let follower = self.feeds.follow(tenant, 100).unwrap();
-        let mut found = Vec::new();
+    fn revisions(&self, tenant: TenantId, mut after: u64, limits: ReadLimits) -> Result<Vec<u64>, Compacted> {
+        let subscriber = self.feeds.subscribe(tenant, 100).unwrap();
+        let mut revisions = Vec::new();
         loop {
-            let page = follower.files().read("", after, limits, &|| true)?;
+            let page = subscriber.reader().read("", after, limits, &|| true)?;
             if page.through == after {
-                return Ok(found);
+                return Ok(revisions);
             }
             after = page.through;
-            found.extend(page.changes.iter().map(|change| change.revision));
+            revisions.extend(page.changes.iter().map(|change| change.revision));
         }
     }
 
     /// Waits for the thread that rewrites files.
-    fn until(&self, what: &str, condition: impl Fn(&Kept) -> bool) {
-        let limit = Instant::now() + Duration::from_secs(30);
+    fn wait_until(&self, what: &str, condition: impl Fn(&Fixture) -> bool) {
+        let deadline = Instant::now() + Duration::from_secs(30);
         while !condition(self) {
-            assert!(Instant::now() < limit, "not {what}: {:?}", self.feeds.figures());
+            assert!(Instant::now() < deadline, "not {what}: {:?}", self.feeds.stats());
             std::thread::yield_now();
         }
     }
 
     /// The bound of all, and the file that is written to.
-    fn is_small(&self) -> bool {
-        self.feeds.figures().bytes <= self.bounds.bytes + (128 << 10)
+    fn is_within_limit(&self) -> bool {
+        self.feeds.stats().bytes <= self.history_limits.bytes + (128 << 10)
     }
 
     /// Whether any file has these bytes.
-    fn has(&self, wanted: &[u8]) -> bool {
+    fn contains_bytes(&self, needle: &[u8]) -> bool {
         let files = self.segments().into_iter().filter_map(|path| std::fs::read(path).ok());
         files
             .into_iter()
-            .any(|bytes| bytes.windows(wanted.len()).any(|bytes| bytes == wanted))
+            .any(|bytes| bytes.windows(needle.len()).any(|bytes| bytes == needle))
     }
 
     fn segments(&self) -> Vec<std::path::PathBuf> {
@@ -153,294 +159,308 @@ impl Kept {
 }
 
 #[test]
-fn files_have_every_change_as_it_was_after_a_restart() {
-    let mut kept = Kept::new(BOUNDS);
+fn changes_survive_a_restart() {
+    let mut fixture = Fixture::new(LIMITS);
     let large = 3 << 20;
     for (tenant, before, after, value) in [(ACME, 0, 3, 5), (OTHER, 3, 5, 2_000), (ACME, 5, 6, large), (ACME, 7, 9, 0)] {
         if before == 7 {
             // A tenant's configuration takes a revision, and changes no record.
-            kept.apply(batch(ACME, 6, 6, 0));
-            kept.apply(Changes {
-                list: Vec::new(),
+            fixture.apply(batch(ACME, 6, 6, 0));
+            fixture.apply(ChangeBatch {
+                changes: Vec::new(),
                 ..batch(ACME, 6, 7, 0)
             });
         }
-        kept.apply(batch(tenant, before, after, value));
+        fixture.apply(batch(tenant, before, after, value));
     }
     for restarted in [false, true] {
         if restarted {
-            kept.restart(9);
+            fixture.restart(9);
         }
-        assert_eq!(kept.files(ACME, 0, ALL), Ok(vec![1, 2, 3, 6, 8, 9]));
-        assert_eq!(kept.files(ACME, 2, ALL), Ok(vec![3, 6, 8, 9]));
-        let one = Limits { changes: 1, bytes: 1 };
-        assert_eq!(kept.files(ACME, 0, one), Ok(vec![1, 2, 3, 6, 8, 9]), "one at a time");
-        assert_eq!(kept.files(OTHER, 0, ALL), Ok(vec![4, 5]));
-        let page = kept.feeds.follow(ACME, 100).unwrap().files().read("k6", 3, ALL, &|| true).unwrap();
+        assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2, 3, 6, 8, 9]));
+        assert_eq!(fixture.revisions(ACME, 2, ALL), Ok(vec![3, 6, 8, 9]));
+        let one = ReadLimits { changes: 1, bytes: 1 };
+        assert_eq!(fixture.revisions(ACME, 0, one), Ok(vec![1, 2, 3, 6, 8, 9]), "one at a time");
+        assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![4, 5]));
+        let page = fixture
+            .feeds
+            .subscribe(ACME, 100)
+            .unwrap()
+            .reader()
+            .read("k6", 3, ALL, &|| true)
+            .unwrap();
         assert_eq!(page.changes, [change(ACME, 6, large)]);
         assert_eq!(page.through, 9);
     }
 }
 
 #[test]
-fn changes_that_the_store_has_not_taken_never_were() {
-    let mut kept = Kept::new(BOUNDS);
-    kept.apply(batch(ACME, 0, 2, 5));
+fn uncommitted_changes_are_discarded() {
+    let mut fixture = Fixture::new(LIMITS);
+    fixture.apply(batch(ACME, 0, 2, 5));
     // The disk was full, and the store is opened again without the batch.
-    kept.writer().prepare(batch(ACME, 2, 9, 3_000));
-    assert_eq!(kept.files(ACME, 0, ALL), Ok(vec![1, 2]), "not before the store has them");
-    kept.writer().reached(2);
-    kept.apply(batch(OTHER, 2, 3, 5));
-    assert_eq!(kept.files(ACME, 0, ALL), Ok(vec![1, 2]));
+    fixture.writer().prepare(batch(ACME, 2, 9, 3_000));
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]), "not before the store has them");
+    fixture.writer().commit(2);
+    fixture.apply(batch(OTHER, 2, 3, 5));
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
     // The process is killed between the file and the store.
-    kept.writer().prepare(batch(ACME, 3, 5, 5));
-    kept.restart(3);
-    assert_eq!(kept.files(ACME, 0, ALL), Ok(vec![1, 2]));
-    kept.apply(batch(ACME, 3, 4, 5));
-    kept.restart(4);
-    assert_eq!(kept.files(ACME, 0, ALL), Ok(vec![1, 2, 4]));
-    assert_eq!(kept.files(OTHER, 0, ALL), Ok(vec![3]));
+    fixture.writer().prepare(batch(ACME, 3, 5, 5));
+    fixture.restart(3);
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
+    fixture.apply(batch(ACME, 3, 4, 5));
+    fixture.restart(4);
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2, 4]));
+    assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![3]));
 }
 
 /// After a power cut the file may end anywhere, and the store's rows may be on disk without their changes.
 #[test]
-fn a_torn_end_is_cut_off_or_told() {
-    let mut kept = Kept::new(BOUNDS);
-    kept.apply(batch(ACME, 0, 2, 5));
-    let whole = std::fs::metadata(&kept.segments()[0]).unwrap().len();
-    kept.apply(batch(ACME, 2, 4, 5));
-    let end = std::fs::metadata(&kept.segments()[0]).unwrap().len();
-    let bytes = std::fs::read(&kept.segments()[0]).unwrap();
-    for cut in whole..end {
+fn torn_tail_is_truncated_or_reported() {
+    let mut fixture = Fixture::new(LIMITS);
+    fixture.apply(batch(ACME, 0, 2, 5));
+    let intact = std::fs::metadata(&fixture.segments()[0]).unwrap().len();
+    fixture.apply(batch(ACME, 2, 4, 5));
+    let end = std::fs::metadata(&fixture.segments()[0]).unwrap().len();
+    let bytes = std::fs::read(&fixture.segments()[0]).unwrap();
+    for cut in intact..end {
         for zeros in [false, true] {
-            kept.writer = None;
-            for path in kept.segments() {
+            fixture.writer = None;
+            for path in fixture.segments() {
                 std::fs::remove_file(path).unwrap();
             }
             let mut torn = bytes[..cut as usize].to_vec();
             if zeros {
                 torn.resize(end as usize, 0);
             }
-            let path = kept.directory.path().join("00000000000000000000.seg");
+            let path = fixture.directory.path().join("00000000000000000000.seg");
             std::fs::write(&path, &torn).unwrap();
-            kept.restart(2);
+            fixture.restart(2);
             assert_eq!(
-                kept.files(ACME, 0, ALL),
+                fixture.revisions(ACME, 0, ALL),
                 Ok(vec![1, 2]),
                 "the store has gone back, too: cut at {cut}"
             );
             std::fs::write(&path, &torn).unwrap();
-            kept.restart(4);
-            assert_eq!(kept.files(ACME, 0, ALL), Err(Gone { oldest: 4 }), "a hole: cut at {cut}");
-            kept.apply(batch(ACME, 4, 5, 5));
-            assert_eq!(kept.files(ACME, 4, ALL), Ok(vec![5]));
+            fixture.restart(4);
+            assert_eq!(
+                fixture.revisions(ACME, 0, ALL),
+                Err(Compacted { oldest: 4 }),
+                "a hole: cut at {cut}"
+            );
+            fixture.apply(batch(ACME, 4, 5, 5));
+            assert_eq!(fixture.revisions(ACME, 4, ALL), Ok(vec![5]));
         }
     }
-    assert_eq!(kept.feeds.figures().lost, 1);
+    assert_eq!(fixture.feeds.stats().lost, 1);
 }
 
 #[test]
-fn what_is_damaged_is_told_and_never_passed_over() {
-    let small = Bounds { bytes: 1 << 20, ..BOUNDS };
-    let mut kept = Kept::new(small);
-    kept.feeds.0.recent().set_most(0);
+fn corruption_is_reported_and_never_skipped() {
+    let small = HistoryLimits { bytes: 1 << 20, ..LIMITS };
+    let mut fixture = Fixture::new(small);
+    fixture.feeds.0.cache().set_max_bytes(0);
     for before in 0..7 {
-        kept.apply(batch(ACME, before, before + 1, 40_000));
+        fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
-    let segments = kept.segments();
+    let segments = fixture.segments();
     assert_eq!(segments.len(), 4, "a file holds two: {segments:?}");
     // One bit of another tenant's eyes would not matter: this one is of a value.
     let mut bytes = std::fs::read(&segments[1]).unwrap();
     bytes[30_000] ^= 1;
     std::fs::write(&segments[1], bytes).unwrap();
-    assert_eq!(kept.files(ACME, 0, ALL), Err(Gone { oldest: 4 }));
-    assert_eq!(kept.files(ACME, 4, ALL), Ok(vec![5, 6, 7]));
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Err(Compacted { oldest: 4 }));
+    assert_eq!(fixture.revisions(ACME, 4, ALL), Ok(vec![5, 6, 7]));
     // A file that is missing between two others.
     std::fs::remove_file(&segments[2]).unwrap();
-    kept.writer = None;
+    fixture.writer = None;
     std::fs::write(&segments[0], b"no segment").unwrap();
-    kept.restart(7);
-    assert!(matches!(kept.files(ACME, 0, ALL), Err(Gone { oldest: 6 })));
+    fixture.restart(7);
+    assert!(matches!(fixture.revisions(ACME, 0, ALL), Err(Compacted { oldest: 6 })));
 }
 
 #[test]
-fn the_oldest_go_by_bytes_and_by_age() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
-    kept.feeds.0.recent().set_most(0);
+fn oldest_changes_are_dropped_by_size_and_age() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
+    fixture.feeds.0.cache().set_max_bytes(0);
     for before in 0..100 {
-        kept.apply(batch(ACME, before, before + 1, 40_000));
+        fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
-    let Gone { oldest } = kept.files(ACME, 0, ALL).unwrap_err();
+    let Compacted { oldest } = fixture.revisions(ACME, 0, ALL).unwrap_err();
     assert!((70..80).contains(&oldest), "{oldest}");
-    assert_eq!(kept.files(ACME, oldest, ALL), Ok((oldest + 1..=100).collect()));
-    kept.until("small", Kept::is_small);
+    assert_eq!(fixture.revisions(ACME, oldest, ALL), Ok((oldest + 1..=100).collect()));
+    fixture.wait_until("small", Fixture::is_within_limit);
     // An hour is kept, and a revision is a second here.
-    kept.apply(Changes {
+    fixture.apply(ChangeBatch {
         time_ms: 4_000_000,
         ..batch(ACME, 100, 101, 80_000)
     });
-    kept.apply(Changes {
+    fixture.apply(ChangeBatch {
         time_ms: 8_000_000,
         ..batch(ACME, 101, 102, 5)
     });
-    assert_eq!(kept.files(ACME, 100, ALL), Err(Gone { oldest: 101 }));
-    kept.feeds.give_way();
-    assert_eq!(kept.files(ACME, 101, ALL), Ok(vec![102]), "the file that is written to stays");
+    assert_eq!(fixture.revisions(ACME, 100, ALL), Err(Compacted { oldest: 101 }));
+    fixture.feeds.free_disk();
+    assert_eq!(
+        fixture.revisions(ACME, 101, ALL),
+        Ok(vec![102]),
+        "the file that is written to stays"
+    );
 }
 
 #[test]
-fn a_moment_is_found() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
+fn finds_the_revision_before_a_time() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
     for before in 0..5 {
-        kept.apply(batch(ACME, before, before + 1, 40_000));
+        fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
-    let before = |kept: &Kept, time_ms| kept.feeds.follow(ACME, 100).unwrap().files().before(time_ms);
+    let before = |fixture: &Fixture, time_ms| fixture.feeds.subscribe(ACME, 100).unwrap().reader().revision_before(time_ms);
     for (time_ms, revision) in [(0, 0), (1_000, 0), (1_001, 1), (3_000, 2), (3_500, 3), (5_000, 4), (9_000, 5)] {
-        assert_eq!(before(&kept, time_ms), Ok(revision), "{time_ms}");
+        assert_eq!(before(&fixture, time_ms), Ok(revision), "{time_ms}");
     }
-    kept.writer().begin(50, 50_000);
+    fixture.writer().reset(50, 50_000);
     assert_eq!(
-        before(&kept, 50_000),
-        Err(Gone { oldest: 50 }),
+        before(&fixture, 50_000),
+        Err(Compacted { oldest: 50 }),
         "something may have been at that very moment"
     );
-    assert_eq!(before(&kept, 50_001), Ok(50));
+    assert_eq!(before(&fixture, 50_001), Ok(50));
 }
 
 /// A disk that takes nothing costs the files, and no reader that keeps up.
 #[test]
-fn a_write_that_fails_ends_no_feed_in_memory() {
-    let mut kept = Kept::new(BOUNDS);
-    kept.apply(batch(ACME, 0, 1, 5));
-    kept.writer().begin(1, 1_000);
+fn failed_write_does_not_end_cached_feeds() {
+    let mut fixture = Fixture::new(LIMITS);
+    fixture.apply(batch(ACME, 0, 1, 5));
+    fixture.writer().reset(1, 1_000);
     // No file can be made there any more.
-    std::fs::remove_dir_all(kept.directory.path()).unwrap();
-    std::fs::write(kept.directory.path(), b"").unwrap();
-    kept.writer().begin(1, 1_000);
-    let mut follower = kept.feeds.follow(ACME, 100).unwrap();
-    kept.apply(batch(ACME, 1, 3, 5));
-    kept.writer().flush();
-    let Recent::Page(page) = follower.recent("", 1, ALL) else {
+    std::fs::remove_dir_all(fixture.directory.path()).unwrap();
+    std::fs::write(fixture.directory.path(), b"").unwrap();
+    fixture.writer().reset(1, 1_000);
+    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
+    fixture.apply(batch(ACME, 1, 3, 5));
+    fixture.writer().flush();
+    let CacheRead::Page(page) = subscriber.read_cached("", 1, ALL) else {
         panic!("it keeps up")
     };
     assert_eq!(page.changes.iter().map(|change| change.revision).collect::<Vec<_>>(), [2, 3]);
-    assert_eq!(follower.recent("", 0, ALL), Recent::Behind);
-    assert_eq!(follower.files().read("", 0, ALL, &|| true), Err(Gone { oldest: 1 }));
-    assert_eq!(kept.feeds.figures().lost, 1, "told once");
-    std::fs::remove_file(kept.directory.path()).unwrap();
-    std::fs::create_dir(kept.directory.path()).unwrap();
+    assert_eq!(subscriber.read_cached("", 0, ALL), CacheRead::Behind);
+    assert_eq!(subscriber.reader().read("", 0, ALL, &|| true), Err(Compacted { oldest: 1 }));
+    assert_eq!(fixture.feeds.stats().lost, 1, "told once");
+    std::fs::remove_file(fixture.directory.path()).unwrap();
+    std::fs::create_dir(fixture.directory.path()).unwrap();
     let mut last = 3;
-    while kept.feeds.figures().bytes == 0 {
+    while fixture.feeds.stats().bytes == 0 {
         std::thread::sleep(Duration::from_millis(10));
-        kept.apply(batch(ACME, last, last + 1, 5));
+        fixture.apply(batch(ACME, last, last + 1, 5));
         last += 1;
     }
-    assert_eq!(kept.files(ACME, last - 1, ALL), Ok(vec![last]), "the disk works again");
+    assert_eq!(fixture.revisions(ACME, last - 1, ALL), Ok(vec![last]), "the disk works again");
 }
 
 #[tokio::test]
-async fn memory_feeds_each_tenant_its_own_and_says_when_it_cannot() {
-    let mut kept = Kept::new(BOUNDS);
-    let mut follower = kept.feeds.follow(ACME, 100).unwrap();
-    let mut quiet = kept.feeds.follow(OTHER, 100).unwrap();
-    kept.feeds.0.recent().set_most(1_000);
-    assert!(matches!(quiet.recent("", 0, ALL), Recent::Page(_)));
-    follower.recent("", 0, ALL);
-    kept.apply(batch(ACME, 0, 3, 5));
-    follower.news().await;
-    let Recent::Page(page) = follower.recent("k2", 0, ALL) else {
+async fn cache_isolates_tenants_and_reports_lag() {
+    let mut fixture = Fixture::new(LIMITS);
+    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
+    let mut quiet = fixture.feeds.subscribe(OTHER, 100).unwrap();
+    fixture.feeds.0.cache().set_max_bytes(1_000);
+    assert!(matches!(quiet.read_cached("", 0, ALL), CacheRead::Page(_)));
+    subscriber.read_cached("", 0, ALL);
+    fixture.apply(batch(ACME, 0, 3, 5));
+    subscriber.changed().await;
+    let CacheRead::Page(page) = subscriber.read_cached("k2", 0, ALL) else {
         panic!("all is there")
     };
     assert_eq!((page.changes.len(), page.through, page.is_last), (1, 3, true));
-    let sleeping = tokio::time::timeout(Duration::from_millis(20), quiet.news());
+    let sleeping = tokio::time::timeout(Duration::from_millis(20), quiet.changed());
     assert!(sleeping.await.is_err(), "no follower is woken for another tenant");
-    kept.apply(batch(ACME, 3, 19, 5));
+    fixture.apply(batch(ACME, 3, 19, 5));
     assert!(
-        matches!(follower.recent("", 3, ALL), Recent::Page(_)),
+        matches!(subscriber.read_cached("", 3, ALL), CacheRead::Page(_)),
         "the last batch is there, however large"
     );
-    kept.apply(batch(ACME, 19, 20, 5));
-    assert_eq!(follower.recent("", 3, ALL), Recent::Behind);
-    let Recent::Page(page) = quiet.recent("", 0, ALL) else {
+    fixture.apply(batch(ACME, 19, 20, 5));
+    assert_eq!(subscriber.read_cached("", 3, ALL), CacheRead::Behind);
+    let CacheRead::Page(page) = quiet.read_cached("", 0, ALL) else {
         panic!("it has missed nothing")
     };
     assert_eq!((page.changes.len(), page.through), (0, 20));
     // A copy of the whole state has come.
-    kept.writer().begin(50, 0);
-    quiet.news().await;
-    assert_eq!(quiet.recent("", 20, ALL), Recent::Behind);
-    assert_eq!(quiet.files().read("", 20, ALL, &|| true), Err(Gone { oldest: 50 }));
-    kept.writer = None;
-    quiet.news().await;
-    assert_eq!(quiet.recent("", 50, ALL), Recent::Closed);
+    fixture.writer().reset(50, 0);
+    quiet.changed().await;
+    assert_eq!(quiet.read_cached("", 20, ALL), CacheRead::Behind);
+    assert_eq!(quiet.reader().read("", 20, ALL, &|| true), Err(Compacted { oldest: 50 }));
+    fixture.writer = None;
+    quiet.changed().await;
+    assert_eq!(quiet.read_cached("", 50, ALL), CacheRead::Closed);
 }
 
 #[test]
-fn a_tenant_has_so_many_feeds_and_others_have_theirs() {
-    let kept = Kept::new(BOUNDS);
-    let mut open: Vec<_> = (0..100).map(|_| kept.feeds.follow(ACME, 100).unwrap()).collect();
-    assert_eq!(kept.feeds.follow(ACME, 100).err(), Some(Full { limit: 100 }));
-    assert!(kept.feeds.follow(OTHER, 100).is_ok());
+fn feed_limit_is_per_tenant() {
+    let fixture = Fixture::new(LIMITS);
+    let mut open: Vec<_> = (0..100).map(|_| fixture.feeds.subscribe(ACME, 100).unwrap()).collect();
+    assert_eq!(fixture.feeds.subscribe(ACME, 100).err(), Some(TooManyFeeds { limit: 100 }));
+    assert!(fixture.feeds.subscribe(OTHER, 100).is_ok());
     open.pop();
-    assert!(kept.feeds.follow(ACME, 100).is_ok());
+    assert!(fixture.feeds.subscribe(ACME, 100).is_ok());
 }
 
 /// What makes one tenant's history short is its own writes alone, across restarts too.
 #[test]
-fn a_busy_tenant_shortens_no_other_history() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
-    kept.feeds.0.recent().set_most(0);
-    kept.apply(batch(OTHER, 0, 1, 5));
+fn busy_tenant_does_not_evict_other_history() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
+    fixture.feeds.0.cache().set_max_bytes(0);
+    fixture.apply(batch(OTHER, 0, 1, 5));
     let mut last = 1;
     // Many times the bound; now and then the quiet one writes.
     for round in 0..4 {
         for _ in 0..100 {
-            kept.apply(batch(ACME, last, last + 1, 40_000));
+            fixture.apply(batch(ACME, last, last + 1, 40_000));
             last += 1;
         }
-        kept.apply(batch(OTHER, last, last + 1, 5));
+        fixture.apply(batch(OTHER, last, last + 1, 5));
         last += 1;
-        kept.until("small", Kept::is_small);
+        fixture.wait_until("small", Fixture::is_within_limit);
         let quiet: Vec<_> = (0..=round + 1)
             .map(|written| if written == 0 { 1 } else { 1 + written * 101 })
             .collect();
-        assert_eq!(kept.files(OTHER, 0, ALL), Ok(quiet), "its first change, and all others");
-        assert!(kept.files(ACME, 0, ALL).is_err(), "the busy one has lost its own");
-        let begins = kept.feeds.follow(OTHER, 100).unwrap().files().before(500);
+        assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(quiet), "its first change, and all others");
+        assert!(fixture.revisions(ACME, 0, ALL).is_err(), "the busy one has lost its own");
+        let begins = fixture.feeds.subscribe(OTHER, 100).unwrap().reader().revision_before(500);
         assert_eq!(begins, Ok(0));
-        assert!(kept.feeds.follow(ACME, 100).unwrap().files().before(3_000).is_err());
-        let used = kept.feeds.used(OTHER);
-        kept.restart(last);
-        kept.feeds.0.recent().set_most(0);
-        assert_eq!(kept.feeds.used(OTHER), used);
+        assert!(fixture.feeds.subscribe(ACME, 100).unwrap().reader().revision_before(3_000).is_err());
+        let used = fixture.feeds.used(OTHER);
+        fixture.restart(last);
+        fixture.feeds.0.cache().set_max_bytes(0);
+        assert_eq!(fixture.feeds.used(OTHER), used);
     }
     // Who has written nothing at all goes on from wherever it was.
-    assert_eq!(kept.files(TenantId(3), 7, ALL), Ok(Vec::new()));
+    assert_eq!(fixture.revisions(TenantId(3), 7, ALL), Ok(Vec::new()));
 }
 
 #[test]
-fn a_tenant_keeps_what_it_is_owed_and_little_more() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
-    kept.terms.bytes.store(300_000, Ordering::Relaxed);
+fn history_is_trimmed_to_the_retained_bytes() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
+    fixture.policy.bytes.store(300_000, Ordering::Relaxed);
     for before in 0..40 {
-        kept.apply(batch(ACME, before, before + 1, 40_000));
+        fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
     // The next file has begun: nothing else goes with the next batch.
-    kept.apply(batch(ACME, 40, 41, 5));
-    let used = kept.feeds.used(ACME);
+    fixture.apply(batch(ACME, 40, 41, 5));
+    let used = fixture.feeds.used(ACME);
     assert!((300_000..420_000).contains(&used), "{used}");
-    assert_eq!(kept.feeds.used(OTHER), 0);
+    assert_eq!(fixture.feeds.used(OTHER), 0);
     // A batch that the store has not taken counts for nothing.
-    kept.writer().prepare(batch(ACME, 41, 42, 40_000));
-    kept.writer().reached(41);
-    assert_eq!(kept.feeds.used(ACME), used);
+    fixture.writer().prepare(batch(ACME, 41, 42, 40_000));
+    fixture.writer().commit(41);
+    assert_eq!(fixture.feeds.used(ACME), used);
 }
 
 /// A file that was rewritten knows what has gone from it; one that was not has it back after a restart.
 #[test]
-fn what_has_gone_stays_gone_after_a_restart() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
-    kept.feeds.0.recent().set_most(0);
+fn dropped_changes_stay_dropped_after_a_restart() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
+    fixture.feeds.0.cache().set_max_bytes(0);
     let [first, deleted, second, third, fourth] = [2, 3, 4, 5, 6].map(TenantId);
     // Three files, each with a part of one tenant's, and most of it others'.
     let writes = [(ACME, 20_000), (first, 50_000)]
@@ -448,105 +468,109 @@ fn what_has_gone_stays_gone_after_a_restart() {
         .chain([(ACME, 20_000), (deleted, 5_000), (second, 50_000)])
         .chain([(ACME, 20_000), (third, 50_000)]);
     for (before, (tenant, value)) in (0..).zip(writes) {
-        kept.apply(batch(tenant, before, before + 1, value));
+        fixture.apply(batch(tenant, before, before + 1, value));
     }
-    let is_finished = |path: &std::path::PathBuf| std::fs::read(path).is_ok_and(|bytes| bytes.ends_with(b"kvfl-end"));
-    kept.until("finished", |kept| kept.segments().iter().take(2).all(is_finished));
+    let is_sealed = |path: &std::path::PathBuf| std::fs::read(path).is_ok_and(|bytes| bytes.ends_with(b"kvfl-end"));
+    fixture.wait_until("finished", |fixture| fixture.segments().iter().take(2).all(is_sealed));
     // With the next file, the first two parts go, and the files stay as they are.
-    kept.terms.bytes.store(15_000, Ordering::Relaxed);
-    kept.apply(batch(fourth, 7, 8, 5));
-    assert_eq!(kept.files(ACME, 2, ALL), Err(Gone { oldest: 3 }));
-    kept.apply(Changes {
-        deleted: vec![deleted],
-        list: Vec::new(),
+    fixture.policy.bytes.store(15_000, Ordering::Relaxed);
+    fixture.apply(batch(fourth, 7, 8, 5));
+    assert_eq!(fixture.revisions(ACME, 2, ALL), Err(Compacted { oldest: 3 }));
+    fixture.apply(ChangeBatch {
+        deleted_tenants: vec![deleted],
+        changes: Vec::new(),
         ..batch(ACME, 8, 9, 0)
     });
-    let length = |kept: &Kept, at: usize| std::fs::metadata(&kept.segments()[at]).map_or(u64::MAX, |file| file.len());
-    kept.until("rewritten", |kept| length(kept, 1) < 60_000);
-    assert!(length(&kept, 0) > 70_000, "the first file has all that it had");
-    let used = kept.feeds.used(ACME);
-    kept.restart(9);
-    kept.feeds.0.recent().set_most(0);
-    assert_eq!(kept.files(ACME, 2, ALL), Err(Gone { oldest: 3 }));
-    kept.apply(batch(fourth, 9, 10, 70_000));
-    kept.apply(batch(fourth, 10, 11, 5));
+    let length = |fixture: &Fixture, index: usize| std::fs::metadata(&fixture.segments()[index]).map_or(u64::MAX, |file| file.len());
+    fixture.wait_until("rewritten", |fixture| length(fixture, 1) < 60_000);
+    assert!(length(&fixture, 0) > 70_000, "the first file has all that it had");
+    let used = fixture.feeds.used(ACME);
+    fixture.restart(9);
+    fixture.feeds.0.cache().set_max_bytes(0);
+    assert_eq!(fixture.revisions(ACME, 2, ALL), Err(Compacted { oldest: 3 }));
+    fixture.apply(batch(fourth, 9, 10, 70_000));
+    fixture.apply(batch(fourth, 10, 11, 5));
     assert_eq!(
-        kept.files(ACME, 2, ALL),
-        Err(Gone { oldest: 3 }),
+        fixture.revisions(ACME, 2, ALL),
+        Err(Compacted { oldest: 3 }),
         "no page without the third change"
     );
-    assert_eq!(kept.files(ACME, 3, ALL), Ok(vec![6]));
-    assert_eq!(kept.feeds.used(ACME), used);
+    assert_eq!(fixture.revisions(ACME, 3, ALL), Ok(vec![6]));
+    assert_eq!(fixture.feeds.used(ACME), used);
 }
 
 /// Who has a little less than half of each file loses no more than makes room, and others nothing.
 #[test]
-fn what_goes_makes_room_whatever_its_part_of_a_file() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
+fn space_is_reclaimed_from_segments_less_than_half_dead() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
     let others: Vec<_> = (2..7).map(TenantId).collect();
     let mut last = 0;
     for _ in 0..20 {
         for (tenant, value) in [(ACME, 30_000)].into_iter().chain(others.iter().map(|other| (*other, 7_300))) {
-            kept.apply(batch(tenant, last, last + 1, value));
+            fixture.apply(batch(tenant, last, last + 1, value));
             last += 1;
         }
     }
     for other in &others {
-        assert_eq!(kept.files(*other, 0, ALL).map(|found| found.len()), Ok(20), "{other:?}");
+        assert_eq!(
+            fixture.revisions(*other, 0, ALL).map(|revisions| revisions.len()),
+            Ok(20),
+            "{other:?}"
+        );
     }
-    let used = kept.feeds.used(ACME) + others.iter().map(|other| kept.feeds.used(*other)).sum::<u64>();
+    let used = fixture.feeds.used(ACME) + others.iter().map(|other| fixture.feeds.used(*other)).sum::<u64>();
     assert!(used > 850_000, "{used}");
-    kept.until("small", Kept::is_small);
+    fixture.wait_until("small", Fixture::is_within_limit);
 }
 
 #[test]
-fn a_deleted_tenant_leaves_no_byte_behind() {
-    for at_the_start in [false, true] {
-        let mut kept = Kept::new(BOUNDS);
-        kept.apply(batch(ACME, 0, 3, 2_000));
-        kept.apply(batch(OTHER, 3, 4, 5));
-        kept.apply(batch(ACME, 4, 5, 2_000));
-        assert!(kept.has(&[b'v'; 2_000]));
-        if at_the_start {
+fn deleted_tenant_is_erased_from_disk() {
+    for at_startup in [false, true] {
+        let mut fixture = Fixture::new(LIMITS);
+        fixture.apply(batch(ACME, 0, 3, 2_000));
+        fixture.apply(batch(OTHER, 3, 4, 5));
+        fixture.apply(batch(ACME, 4, 5, 2_000));
+        assert!(fixture.contains_bytes(&[b'v'; 2_000]));
+        if at_startup {
             // The member ended just after the deletion.
-            kept.terms.deleted = Some(ACME);
-            kept.restart(5);
+            fixture.policy.deleted = Some(ACME);
+            fixture.restart(5);
         } else {
-            kept.apply(Changes {
-                deleted: vec![ACME],
-                list: Vec::new(),
+            fixture.apply(ChangeBatch {
+                deleted_tenants: vec![ACME],
+                changes: Vec::new(),
                 ..batch(ACME, 5, 6, 0)
             });
         }
-        kept.until("without its values", |kept| !kept.has(&[b'v'; 100]));
-        assert_eq!(kept.files(OTHER, 0, ALL), Ok(vec![4]));
-        assert_eq!(kept.feeds.used(ACME), 0);
+        fixture.wait_until("without its values", |fixture| !fixture.contains_bytes(&[b'v'; 100]));
+        assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![4]));
+        assert_eq!(fixture.feeds.used(ACME), 0);
     }
 }
 
 #[test]
-fn files_stay_few() {
-    let mut kept = Kept::new(Bounds { bytes: 1 << 20, ..BOUNDS });
+fn segment_count_is_bounded() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
     let mut last = 0;
     for _ in 0..300 {
-        kept.apply(batch(ACME, last, last + 1, 70_000));
-        kept.apply(batch(OTHER, last + 1, last + 2, 5));
+        fixture.apply(batch(ACME, last, last + 1, 70_000));
+        fixture.apply(batch(OTHER, last + 1, last + 2, 5));
         last += 2;
     }
-    kept.until("few", |kept| kept.segments().len() <= 66);
-    assert_eq!(kept.files(OTHER, 0, ALL), Ok((1..=300).map(|written| written * 2).collect()));
-    kept.restart(last);
-    assert_eq!(kept.files(OTHER, 0, ALL).map(|found| found.len()), Ok(300));
+    fixture.wait_until("few", |fixture| fixture.segments().len() <= 66);
+    assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok((1..=300).map(|written| written * 2).collect()));
+    fixture.restart(last);
+    assert_eq!(fixture.revisions(OTHER, 0, ALL).map(|revisions| revisions.len()), Ok(300));
 }
 
 /// Without files a live feed has nothing but memory.
 #[test]
-fn a_large_batch_ends_no_feed_that_keeps_up() {
-    let mut kept = Kept::new(Bounds { bytes: 0, ..BOUNDS });
-    let mut follower = kept.feeds.follow(ACME, 100).unwrap();
+fn large_batch_does_not_end_a_current_feed() {
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 0, ..LIMITS });
+    let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
     for before in [0, 5] {
-        kept.apply(batch(ACME, before, before + 5, 8 << 20));
-        let Recent::Page(page) = follower.recent("", before, ALL) else {
+        fixture.apply(batch(ACME, before, before + 5, 8 << 20));
+        let CacheRead::Page(page) = subscriber.read_cached("", before, ALL) else {
             panic!("it was there a moment ago")
         };
         assert_eq!(page.changes.len(), 5);
@@ -554,21 +578,24 @@ fn a_large_batch_ends_no_feed_that_keeps_up() {
 }
 
 #[test]
-fn a_batch_travels_to_another_member() {
+fn batch_encoding_round_trips() {
     let sent = batch(ACME, 4, 7, 40_000);
-    assert_eq!(unpack(pack(&sent)), Some(sent.clone()));
-    let packed = pack(&sent);
-    assert_eq!(unpack(packed.slice(..packed.len() - 1)), None);
-    assert_eq!(unpack(Bytes::new()), None);
+    assert_eq!(decode_batch(encode_batch(&sent)), Some(sent.clone()));
+    let encoded = encode_batch(&sent);
+    assert_eq!(decode_batch(encoded.slice(..encoded.len() - 1)), None);
+    assert_eq!(decode_batch(Bytes::new()), None);
 }
 
 #[test]
-fn the_expiry_under_a_put_survives_a_restart_and_reaches_other_members() {
-    let mut kept = Kept::new(BOUNDS);
+fn replaces_expired_flag_survives_restart_and_transfer() {
+    let mut fixture = Fixture::new(LIMITS);
     let written = batch(ACME, 0, 3, 2_000);
-    assert_eq!(written.list.iter().map(Change::events).collect::<Vec<_>>(), [1, 1, 2]);
-    kept.apply(written.clone());
-    kept.restart(3);
-    assert_eq!(kept.feeds.kept(ACME).read("", 0, ALL, &|| true).unwrap().changes, written.list);
-    assert_eq!(unpack(pack(&written)), Some(written));
+    assert_eq!(written.changes.iter().map(Change::event_count).collect::<Vec<_>>(), [1, 1, 2]);
+    fixture.apply(written.clone());
+    fixture.restart(3);
+    assert_eq!(
+        fixture.feeds.reader(ACME).read("", 0, ALL, &|| true).unwrap().changes,
+        written.changes
+    );
+    assert_eq!(decode_batch(encode_batch(&written)), Some(written));
 }

@@ -6,16 +6,16 @@ use clap::{Args, Parser};
 use serde::Deserialize;
 
 use super::{
-    error::{ConfigError, Source},
+    error::{ConfigError, Origin},
     scalar::Scalar,
 };
 
 /// One value with the way it came.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Given {
+pub(super) struct RawValue {
     pub(super) field: &'static str,
     pub(super) text: String,
-    pub(super) origin: Source,
+    pub(super) origin: Origin,
 }
 
 /// Whether a setting is a switch: `--flag` alone means true, and `--flag=false` is possible.
@@ -47,7 +47,7 @@ macro_rules! settings {
 
         /// What was set, and by whom: the flag, else the variable, else the file.
         #[derive(Clone, Debug)]
-        pub(super) struct Merged { $(pub(super) $name: Option<Given>,)* }
+        pub(super) struct Merged { $(pub(super) $name: Option<RawValue>,)* }
 
         impl Merged {
             pub(super) fn new(matches: &clap::ArgMatches, settings: Settings, file: FileSettings, path: Option<&Path>) -> Self {
@@ -55,7 +55,7 @@ macro_rules! settings {
                 Merged { $($name: pick(
                     $field,
                     $name.map(|text| (text, source_of(matches, stringify!($name), $flag, $variable))),
-                    file.$name.map(|scalar| (scalar.0, Source::File(path.map(PathBuf::from).unwrap_or_default()))),
+                    file.$name.map(|scalar| (scalar.0, Origin::File(path.map(PathBuf::from).unwrap_or_default()))),
                 ),)* }
             }
 
@@ -65,7 +65,7 @@ macro_rules! settings {
             }
 
             /// Every setting with its value in force, in the order of the reference.
-            pub(super) fn list(&self) -> Vec<(&'static str, Option<&Given>)> {
+            pub(super) fn list(&self) -> Vec<(&'static str, Option<&RawValue>)> {
                 vec![$(($field, self.$name.as_ref()),)*]
             }
         }
@@ -78,7 +78,7 @@ macro_rules! settings {
 }
 
 /// One setting, for the reference page and for messages.
-pub(super) struct Row {
+pub(super) struct SettingSpec {
     pub(super) field: &'static str,
     pub(super) flag: &'static str,
     pub(super) variable: &'static str,
@@ -86,7 +86,7 @@ pub(super) struct Row {
     /// The default of a member of a cluster.
     pub(super) default: Option<&'static str>,
     /// The default of a member alone.
-    pub(super) alone: Option<&'static str>,
+    pub(super) single_node: Option<&'static str>,
     pub(super) help: &'static str,
 }
 
@@ -170,44 +170,44 @@ settings! {
 }
 
 /// The help of a setting with its defaults.
-fn help(text: &str, default: Option<&str>, alone: Option<&str>) -> String {
-    match (default, alone) {
-        (Some(default), Some(alone)) if default != alone => format!("{text} [default: {default}; alone: {alone}]"),
+fn help(text: &str, default: Option<&str>, single_node: Option<&str>) -> String {
+    match (default, single_node) {
+        (Some(default), Some(single_node)) if default != single_node => format!("{text} [default: {default}; alone: {single_node}]"),
         (Some(default), _) => format!("{text} [default: {default}]"),
         (None, _) => text.to_owned(),
     }
 }
 
-fn source_of(matches: &clap::ArgMatches, id: &str, flag: &str, variable: &str) -> Source {
+fn source_of(matches: &clap::ArgMatches, id: &str, flag: &str, variable: &str) -> Origin {
     match matches.value_source(id) {
-        Some(clap::parser::ValueSource::EnvVariable) => Source::Variable(variable.to_owned()),
-        _ => Source::Flag(format!("--{flag}")),
+        Some(clap::parser::ValueSource::EnvVariable) => Origin::Variable(variable.to_owned()),
+        _ => Origin::Flag(format!("--{flag}")),
     }
 }
 
-fn pick(field: &'static str, argument: Option<(String, Source)>, file: Option<(String, Source)>) -> Option<Given> {
+fn merge(field: &'static str, argument: Option<(String, Origin)>, file: Option<(String, Origin)>) -> Option<RawValue> {
     let (text, origin) = argument.or(file)?;
-    Some(Given { field, text, origin })
+    Some(RawValue { field, text, origin })
 }
 
-fn default(field: &'static str, text: Option<&str>) -> Option<Given> {
-    text.map(|text| Given {
+fn default_value(field: &'static str, text: Option<&str>) -> Option<RawValue> {
+    text.map(|text| RawValue {
         field,
         text: text.to_owned(),
-        origin: Source::Default,
+        origin: Origin::Default,
     })
 }
 
 /// A setting that there must be, `because` it is needed.
-pub(super) fn required(field: &'static str, given: Option<Given>, because: &'static str) -> Result<Given, ConfigError> {
-    given.ok_or_else(|| {
-        let row = TABLE.iter().find(|row| row.field == field);
-        let spelled = |spell: fn(&Row) -> &str| row.map(spell).unwrap_or_default().to_owned();
+pub(super) fn required(field: &'static str, raw: Option<RawValue>, condition: &'static str) -> Result<RawValue, ConfigError> {
+    raw.ok_or_else(|| {
+        let spec = TABLE.iter().find(|spec| spec.field == field);
+        let spelling = |field_of: fn(&SettingSpec) -> &str| spec.map(field_of).unwrap_or_default().to_owned();
         ConfigError::Missing {
             field,
-            flag: spelled(|row| row.flag),
-            variable: spelled(|row| row.variable),
-            because,
+            flag: spelling(|spec| spec.flag),
+            variable: spelling(|spec| spec.variable),
+            condition,
         }
     })
 }

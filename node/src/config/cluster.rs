@@ -1,30 +1,30 @@
 //! The settings that belong to a cluster. In: their texts. Out: what they say; or, for a member alone, a refusal of each that was given.
 
 use super::{
-    arguments::{Given, required},
+    arguments::{RawValue, required},
     error::ConfigError,
-    member::{JoinToken, Peer, PeerPort, Standalone},
+    validated::{JoinToken, Peer, PeerPort, StandaloneConfig},
     value,
 };
 
 /// A setting that no member of a cluster can do without.
-pub(super) fn needed(field: &'static str, given: Option<Given>) -> Result<Given, ConfigError> {
-    required(field, given, "in a cluster (`kvnode --dev` runs one member alone)")
+pub(super) fn required_in_cluster(field: &'static str, raw: Option<RawValue>) -> Result<RawValue, ConfigError> {
+    required(field, raw, "in a cluster (`kvnode --dev` runs one member alone)")
 }
 
 /// A member alone has no use for them, and must not seem to obey them. A switch has a value always: it is given when it is on.
-pub(super) fn refuse(given: impl IntoIterator<Item = Option<Given>>, switches: [Given; 2]) -> Result<(), ConfigError> {
-    let foreign = |given: Given| ConfigError::Conflict {
-        field: given.field,
+pub(super) fn reject_cluster_settings(raw: impl IntoIterator<Item = Option<RawValue>>, switches: [RawValue; 2]) -> Result<(), ConfigError> {
+    let conflict = |raw: RawValue| ConfigError::Conflict {
+        field: raw.field,
         with: "dev",
-        why: "a member alone has no peers and makes its own certificates, keys and tenant; drop one of the two",
+        reason: "a member alone has no peers and makes its own certificates, keys and tenant; drop one of the two",
     };
-    if let Some(given) = given.into_iter().flatten().next() {
-        return Err(foreign(given));
+    if let Some(raw) = raw.into_iter().flatten().next() {
+        return Err(conflict(raw));
     }
     for switch in switches {
         if switch.parse(value::boolean)? {
-            return Err(foreign(switch));
+            return Err(conflict(switch));
         }
     }
     Ok(())
@@ -33,59 +33,64 @@ pub(super) fn refuse(given: impl IntoIterator<Item = Option<Given>>, switches: [
 /// What the member of this name does where there is no operator; `credentials` are the signing key and the directory of the tokens.
 pub(super) fn standalone(
     name: &str,
-    bootstrap: &Given,
-    members: Option<Given>,
-    tenants: Option<Given>,
-    credentials: (Option<Given>, Option<Given>),
-) -> Result<Standalone, ConfigError> {
-    let bootstrap_now = bootstrap.parse(value::boolean)?;
+    bootstrap: &RawValue,
+    members: Option<RawValue>,
+    tenants: Option<RawValue>,
+    credentials: (Option<RawValue>, Option<RawValue>),
+) -> Result<StandaloneConfig, ConfigError> {
+    let is_bootstrap = bootstrap.parse(value::boolean)?;
     let members = match members {
-        Some(given) => {
-            let members = given.parse(peers)?;
+        Some(raw) => {
+            let members = raw.parse(parse_members)?;
             if !members.iter().any(|member| member.name == name) {
-                return Err(given.refuse(format!("does not list this member: add {name}=HOST:PORT, or correct --name")));
+                return Err(raw.invalid(format!("does not list this member: add {name}=HOST:PORT, or correct --name")));
             }
             members
         }
-        None if bootstrap_now => {
-            return Err(bootstrap.refuse("needs --members: a group is formed of the members that are listed there"));
+        None if is_bootstrap => {
+            return Err(bootstrap.invalid("needs --members: a group is formed of the members that are listed there"));
         }
         None => Vec::new(),
     };
-    let tenants = tenants.map(|given| given.parse(value::path)).transpose()?;
+    let tenants = tenants.map(|raw| raw.parse(value::path)).transpose()?;
     let credentials = match credentials {
         (Some(key), Some(directory)) if tenants.is_some() => Some((key.parse(value::path)?, directory.parse(value::path)?)),
-        (Some(key), Some(_)) => return Err(key.refuse("needs --tenants: tokens are written for the tenants of that file")),
-        (Some(key), None) => return Err(key.refuse("needs --credentials-dir: the directory that the tokens are written into")),
-        (None, Some(directory)) => return Err(directory.refuse("needs --signing-key: the key that signs the tokens")),
+        (Some(key), Some(_)) => return Err(key.invalid("needs --tenants: tokens are written for the tenants of that file")),
+        (Some(key), None) => return Err(key.invalid("needs --credentials-dir: the directory that the tokens are written into")),
+        (None, Some(directory)) => return Err(directory.invalid("needs --signing-key: the key that signs the tokens")),
         (None, None) => None,
     };
-    Ok(Standalone {
+    Ok(StandaloneConfig {
         members,
-        bootstrap: bootstrap_now,
+        bootstrap: is_bootstrap,
         tenants,
         credentials,
     })
 }
 
 /// What the others dial is its own setting, else its place among the members, else its name with the port that it listens on.
-pub(super) fn peer_port(name: &str, listen: Option<Given>, advertise: Option<Given>, members: &[Peer]) -> Result<PeerPort, ConfigError> {
-    let listen = needed("peerListen", listen)?.text.trim().to_owned();
+pub(super) fn peer_port(
+    name: &str,
+    listen: Option<RawValue>,
+    advertise: Option<RawValue>,
+    members: &[Peer],
+) -> Result<PeerPort, ConfigError> {
+    let listen = required_in_cluster("peerListen", listen)?.text.trim().to_owned();
     let listed = members.iter().find(|member| member.name == name);
     let advertise = match (advertise, listed) {
-        (Some(given), _) => given.parse(value::address)?,
+        (Some(raw), _) => raw.parse(value::address)?,
         (None, Some(listed)) => listed.peer.clone(),
         (None, None) => format!("{name}:{}", listen.rsplit(':').next().unwrap_or_default()),
     };
     Ok(PeerPort { listen, advertise })
 }
 
-pub(super) fn join_token_of(text: &str) -> Result<JoinToken, String> {
-    JoinToken::read(text).ok_or_else(|| "is no join token: `kvnode join-token` makes one".to_owned())
+pub(super) fn parse_join_token(text: &str) -> Result<JoinToken, String> {
+    JoinToken::parse(text).ok_or_else(|| "is no join token: `kvnode join-token` makes one".to_owned())
 }
 
 /// `a=host:7400,b=host:7401,c=host:7402`.
-fn peers(text: &str) -> Result<Vec<Peer>, String> {
+fn parse_members(text: &str) -> Result<Vec<Peer>, String> {
     let mut members: Vec<Peer> = Vec::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         let (name, peer) = part

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum Origin {
     /// `--a-b`.
     Flag(String),
     /// `KVNODE_A_B`.
@@ -15,13 +15,13 @@ pub enum Source {
     Default,
 }
 
-impl std::fmt::Display for Source {
+impl std::fmt::Display for Origin {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Source::Flag(flag) => write!(formatter, "flag {flag}"),
-            Source::Variable(name) => write!(formatter, "variable {name}"),
-            Source::File(path) => write!(formatter, "file {}", path.display()),
-            Source::Default => formatter.write_str("default"),
+            Origin::Flag(flag) => write!(formatter, "flag {flag}"),
+            Origin::Variable(name) => write!(formatter, "variable {name}"),
+            Origin::File(path) => write!(formatter, "file {}", path.display()),
+            Origin::Default => formatter.write_str("default"),
         }
     }
 }
@@ -54,12 +54,12 @@ pub enum ConfigError {
         /// What was given.
         value: String,
         /// Who gave it.
-        origin: Source,
+        origin: Origin,
         /// What is wrong and what to write, as the end of the sentence that begins with the value.
         problem: String,
     },
     /// A field is needed.
-    #[error("{field}: is required {because}; set {field} in the file, --{flag} or {variable}")]
+    #[error("{field}: is required {condition}; set {field} in the file, --{flag} or {variable}")]
     Missing {
         /// The field, in the file's spelling.
         field: &'static str,
@@ -68,16 +68,16 @@ pub enum ConfigError {
         /// Its variable.
         variable: String,
         /// When it is required.
-        because: &'static str,
+        condition: &'static str,
     },
     /// Two fields cannot go together.
-    #[error("{field}: does not go together with {with}: {why}")]
+    #[error("{field}: does not go together with {with}: {reason}")]
     Conflict {
         /// The field, in the file's spelling.
         field: &'static str,
         /// The other field.
         with: &'static str,
         /// Why, and which to drop.
-        why: &'static str,
+        reason: &'static str,
     },
 }

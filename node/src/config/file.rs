@@ -35,7 +35,7 @@ mod tests {
     use crate::config::scalar::Scalar;
 
     #[test]
-    fn numbers_and_text_read_alike() {
+    fn quoted_and_unquoted_scalars_are_equal() {
         let settings = parse("shard: 3\nmaxBatch: \"17\"\ndev: true\nname: ~\n").expect("known fields");
         assert_eq!(settings.shard, Some(Scalar("3".into())));
         assert_eq!(settings.max_batch, Some(Scalar("17".into())));
@@ -44,12 +44,12 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_file_sets_nothing() {
+    fn empty_file_sets_nothing() {
         assert!(parse("# nothing\n").expect("no fields").name.is_none());
     }
 
     #[test]
-    fn an_unknown_field_is_named_with_its_line() {
+    fn unknown_field_is_reported_with_its_line() {
         let message = parse("shard: 0\ndataDirectory: /x\n").expect_err("no such field");
         assert!(
             message.contains("dataDirectory") && message.contains("line 2") && message.contains("dataDir"),
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_where_a_scalar_belongs_is_named() {
+    fn list_instead_of_scalar_is_rejected() {
         let message = parse("listen: [a, b]\n").expect_err("a list");
         assert!(message.contains("listen"), "{message}");
     }

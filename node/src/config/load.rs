@@ -3,11 +3,11 @@
 use clap::{CommandFactory, FromArgMatches};
 
 use super::{
-    arguments::{Arguments, Given, Merged},
-    check::check,
+    arguments::{Arguments, Merged, RawValue},
     error::ConfigError,
     file,
-    member::Config,
+    validate::validate,
+    validated::Config,
     value,
 };
 
@@ -34,21 +34,21 @@ impl Config {
         } = arguments;
         let file = path.as_deref().map(file::read).transpose()?.unwrap_or_default();
         let merged = Merged::new(matches, settings, file, path.as_deref());
-        let alone = is_alone(&merged, path.is_some())?;
-        let merged = merged.with_defaults(alone);
-        let printed = print(&merged);
-        Ok((check(merged, alone)?, printed))
+        let single_node = is_single_node(&merged, path.is_some())?;
+        let merged = merged.with_defaults(single_node);
+        let rendered = render(&merged);
+        Ok((validate(merged, single_node)?, rendered))
     }
 }
 
 /// A member runs alone with `--dev`, or when it is given a name at the command line and nothing that belongs to a cluster.
-fn is_alone(merged: &Merged, has_file: bool) -> Result<bool, ConfigError> {
+fn is_single_node(merged: &Merged, has_file: bool) -> Result<bool, ConfigError> {
     if let Some(dev) = &merged.dev
         && dev.parse(value::boolean)?
     {
         return Ok(true);
     }
-    let of_a_cluster = [
+    let cluster_only = [
         &merged.cluster_id,
         &merged.members,
         &merged.tls_dir,
@@ -59,14 +59,14 @@ fn is_alone(merged: &Merged, has_file: bool) -> Result<bool, ConfigError> {
         &merged.peer_advertise,
     ];
     // A pod always has a file: one without its clusterId is a mistake, and must not start a cluster of its own.
-    Ok(merged.name.is_some() && !has_file && of_a_cluster.iter().all(|given| given.is_none()))
+    Ok(merged.name.is_some() && !has_file && cluster_only.iter().all(|raw| raw.is_none()))
 }
 
 /// `field: value  # origin`, one line per setting that has a value: a file that `--config` takes.
-fn print(merged: &Merged) -> String {
+fn render(merged: &Merged) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let lines = merged.list().into_iter().filter_map(|(field, given)| {
-        let Given { text, origin, .. } = given?;
+    let lines = merged.list().into_iter().filter_map(|(field, raw)| {
+        let RawValue { text, origin, .. } = raw?;
         // It lets its reader into the group.
         let text = if field == "joinToken" { "(hidden)" } else { text };
         Some(format!("{field}: {}  # {origin}\n", quoted(text)))

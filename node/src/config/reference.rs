@@ -19,24 +19,24 @@ pub fn markdown() -> String {
          - The column *alone* is for a single member: one with `--dev`, or with a `--name` and nothing that belongs to a cluster.\n\n\
          | flag | variable | field | default | alone | what it is |\n|---|---|---|---|---|---|\n",
     );
-    for row in TABLE {
-        let shown = |value: Option<&str>| value.map_or(String::from("–"), |text| format!("`{text}`"));
+    for spec in TABLE {
+        let cell = |value: Option<&str>| value.map_or(String::from("–"), |text| format!("`{text}`"));
         // A switch takes its value behind `=` only.
-        let value = if is_switch(row.placeholder) {
+        let value = if is_switch(spec.placeholder) {
             "[=BOOL]".to_owned()
         } else {
-            format!(" {}", row.placeholder)
+            format!(" {}", spec.placeholder)
         };
         // Writing into a string does not fail.
         let _ = writeln!(
             page,
             "| `--{}{value}` | `{}` | `{}` | {} | {} | {} |",
-            row.flag,
-            row.variable,
-            row.field,
-            shown(row.default),
-            shown(row.alone),
-            row.help.replace('|', "\\|")
+            spec.flag,
+            spec.variable,
+            spec.field,
+            cell(spec.default),
+            cell(spec.single_node),
+            spec.help.replace('|', "\\|")
         );
     }
     page.push_str(

@@ -2,17 +2,17 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use super::{arguments::Given, error::ConfigError};
+use super::{arguments::RawValue, error::ConfigError};
 use crate::state::Level;
 
-impl Given {
+impl RawValue {
     /// The value, or an error that names the field.
     pub(super) fn parse<T>(&self, parser: impl FnOnce(&str) -> Result<T, String>) -> Result<T, ConfigError> {
-        parser(self.text.trim()).map_err(|problem| self.refuse(problem))
+        parser(self.text.trim()).map_err(|problem| self.invalid(problem))
     }
 
     /// An error about this field.
-    pub(super) fn refuse(&self, problem: impl Into<String>) -> ConfigError {
+    pub(super) fn invalid(&self, problem: impl Into<String>) -> ConfigError {
         ConfigError::Value {
             field: self.field,
             value: self.text.clone(),
@@ -36,7 +36,7 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
     kvfleet_units::boolean::parse(text).map_err(|error| error.problem().to_owned())
 }
 
-pub(super) fn whole(text: &str) -> Result<u64, String> {
+pub(super) fn unsigned(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "must be a whole number, not negative".to_owned())
 }
 
@@ -49,17 +49,17 @@ pub(super) fn path(text: &str) -> Result<PathBuf, String> {
 
 /// `HOST:PORT`; the host may be a name, an IPv4 address or an IPv6 address in brackets.
 pub(super) fn address(text: &str) -> Result<String, String> {
-    let refuse = || "must be HOST:PORT, such as 0.0.0.0:8080, localhost:12345 or [::]:8080".to_owned();
-    let (host, port) = text.rsplit_once(':').ok_or_else(refuse)?;
+    let invalid = || "must be HOST:PORT, such as 0.0.0.0:8080, localhost:12345 or [::]:8080".to_owned();
+    let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     if host.is_empty() || (host.contains(':') && !bracketed) || host.contains(char::is_whitespace) || port.parse::<u16>().is_err() {
-        return Err(refuse());
+        return Err(invalid());
     }
     Ok(text.to_owned())
 }
 
 /// The base URL of an OTLP collector, without a trailing slash.
-pub(super) fn collector(text: &str) -> Result<String, String> {
+pub(super) fn collector_url(text: &str) -> Result<String, String> {
     let is_base = |url: &reqwest::Url| {
         let has_credentials = !url.username().is_empty() || url.password().is_some();
         matches!(url.scheme(), "http" | "https") && !has_credentials && url.query().is_none() && url.fragment().is_none()
@@ -77,8 +77,8 @@ pub(super) fn collector(text: &str) -> Result<String, String> {
 
 /// A feature level that this program knows.
 pub(super) fn level(text: &str) -> Result<Level, String> {
-    let known = Level::FIRST..=Level::NEWEST;
-    let level = text.parse().map(Level).ok().filter(|level| known.contains(level));
+    let supported = Level::FIRST..=Level::NEWEST;
+    let level = text.parse().map(Level).ok().filter(|level| supported.contains(level));
     level.ok_or_else(|| {
         format!(
             "must be a feature level between {} and {}, which this program knows",
@@ -90,8 +90,8 @@ pub(super) fn level(text: &str) -> Result<Level, String> {
 
 /// A member's name: what may be a DNS name, because it goes into addresses, messages and file names.
 pub(super) fn name(text: &str) -> Result<String, String> {
-    let good = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit() || character == '-' || character == '.';
-    if text.is_empty() || text.len() > 253 || !text.chars().all(good) || text.starts_with(['-', '.']) || text.ends_with(['-', '.']) {
+    let is_allowed = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit() || character == '-' || character == '.';
+    if text.is_empty() || text.len() > 253 || !text.chars().all(is_allowed) || text.starts_with(['-', '.']) || text.ends_with(['-', '.']) {
         return Err("must be a DNS name: lower-case letters, digits, `-` and `.`, at most 253 characters".to_owned());
     }
     Ok(text.to_owned())
@@ -108,7 +108,7 @@ mod tests {
 
     /// One parser for all: `1e3` was good in a custom resource and refused here.
     #[test]
-    fn what_a_custom_resource_takes_is_taken() {
+    fn units_match_the_custom_resources() {
         assert_eq!(duration("1m30s"), Ok(Duration::from_secs(90)));
         assert_eq!(quantity("16Ki"), Ok(16 << 10));
         assert_eq!(quantity("1e3"), Ok(1_000));
@@ -161,7 +161,7 @@ mod tests {
             ("http://[::1]:4318", "http://[::1]:4318"),
             ("https://example.org/otlp/", "https://example.org/otlp"),
         ] {
-            assert_eq!(collector(text).as_deref(), Ok(base));
+            assert_eq!(collector_url(text).as_deref(), Ok(base));
         }
         for text in [
             "collector:4318",
@@ -171,7 +171,7 @@ mod tests {
             "http://c?a=b",
             "http://c:4318/v1/traces",
         ] {
-            assert!(collector(text).is_err(), "{text}");
+            assert!(collector_url(text).is_err(), "{text}");
         }
     }
 }

@@ -9,16 +9,16 @@ use std::{
 
 use serde::Serialize;
 
-use super::error::{DataDirError, failed};
+use super::error::{DataDirError, io_error};
 
 /// Puts a whole file of JSON in place, or leaves what was there.
 pub(super) fn write_json(path: &Path, content: &(impl Serialize + ?Sized)) -> Result<(), DataDirError> {
     let text = serde_json::to_string_pretty(content).expect("numbers and text serialise");
     let temporary = path.with_extension("tmp");
-    let mut file = File::create(&temporary).map_err(failed("create", path))?;
-    file.write_all(text.as_bytes()).map_err(failed("write", path))?;
-    file.sync_all().map_err(failed("flush", path))?;
-    std::fs::rename(&temporary, path).map_err(failed("rename", path))?;
+    let mut file = File::create(&temporary).map_err(io_error("create", path))?;
+    file.write_all(text.as_bytes()).map_err(io_error("write", path))?;
+    file.sync_all().map_err(io_error("flush", path))?;
+    std::fs::rename(&temporary, path).map_err(io_error("rename", path))?;
     sync_parent(path)
 }
 
@@ -27,7 +27,7 @@ pub(super) fn read_file(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     match std::fs::read(path) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(failed("read", path)(error)),
+        Err(error) => Err(io_error("read", path)(error)),
     }
 }
 
@@ -36,7 +36,7 @@ pub(super) fn create_directory(path: &Path) -> Result<(), DataDirError> {
     if path.is_dir() {
         return Ok(());
     }
-    std::fs::create_dir_all(path).map_err(failed("create", path))?;
+    std::fs::create_dir_all(path).map_err(io_error("create", path))?;
     sync_parent(path)
 }
 
@@ -50,5 +50,5 @@ fn sync_parent(path: &Path) -> Result<(), DataDirError> {
 /// Makes the names in a directory durable.
 pub(super) fn flush_directory(path: &Path) -> Result<(), DataDirError> {
     let flushed = File::open(path).and_then(|directory| directory.sync_all());
-    flushed.map_err(failed("flush", path))
+    flushed.map_err(io_error("flush", path))
 }

@@ -10,12 +10,12 @@ const FILE: &str = "epoch.json";
 ///
 /// # Errors
 /// When the file cannot be written.
-pub fn remember_epoch(directory: &Path, epoch: u64) -> Result<(), DataDirError> {
+pub fn save_epoch(directory: &Path, epoch: u64) -> Result<(), DataDirError> {
     durable::write_json(&directory.join(FILE), &epoch)
 }
 
 /// 0 if there was none, or the file cannot be read: the operator's next call brings it again. Blocking.
-pub fn known_epoch(directory: &Path) -> u64 {
+pub fn load_epoch(directory: &Path) -> u64 {
     let text = std::fs::read(directory.join(FILE)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }

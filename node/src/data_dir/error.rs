@@ -20,18 +20,18 @@ pub enum DataDirError {
     },
     /// Another process holds the lock.
     #[error(
-        "data directory {}: another process has used it for {waited} s; stop that process, or give this member its own --data-dir",
+        "data directory {}: another process has used it for {waited_secs} s; stop that process, or give this member its own --data-dir",
         path.display()
     )]
     Locked {
         /// The directory.
         path: PathBuf,
         /// Seconds waited.
-        waited: u64,
+        waited_secs: u64,
     },
     /// It was written by a newer version.
     #[error(
-        "data directory {}: has format {found}, this version reads up to {known}; start the newer version that wrote it, or one after that",
+        "data directory {}: has format {found}, this version reads up to {supported}; start the newer version that wrote it, or one after that",
         path.display()
     )]
     NewerFormat {
@@ -40,7 +40,7 @@ pub enum DataDirError {
         /// Its format.
         found: u32,
         /// The newest that this program knows.
-        known: u32,
+        supported: u32,
     },
     /// It belongs to another cluster.
     #[error(
@@ -79,15 +79,15 @@ pub enum DataDirError {
     },
     /// There is data, and no identity.
     #[error(
-        "data directory {}: holds `{part}` but no identity.json, so it cannot be told whose data it is; restore identity.json, \
+        "data directory {}: holds `{subdir}` but no identity.json, so it cannot be told whose data it is; restore identity.json, \
          or replace this member while a majority of its group runs",
         path.display()
     )]
-    IdentityLost {
+    IdentityMissing {
         /// The directory.
         path: PathBuf,
         /// What was found.
-        part: &'static str,
+        subdir: &'static str,
     },
     /// `aside.json` cannot be understood.
     #[error(
@@ -95,7 +95,7 @@ pub enum DataDirError {
          member while a majority of its group runs",
         path.display()
     )]
-    BadAside {
+    BadAsideFile {
         /// The directory.
         path: PathBuf,
         /// What is wrong.
@@ -118,7 +118,7 @@ pub enum DataDirError {
 }
 
 /// What the file system's refusal becomes.
-pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> DataDirError {
+pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> DataDirError {
     move |source| DataDirError::Io {
         action,
         path: path.to_owned(),
@@ -130,10 +130,10 @@ impl DataDirError {
     /// Whether the data is this member's own and cannot be vouched for. Anything else (another cluster's data, a newer format, a disk that
     /// does not answer) is for a person, and the data may be whole.
     pub fn is_damage(&self) -> bool {
-        use DataDirError::{BadAside, BadIdentity, IdentityLost, Quarantined};
+        use DataDirError::{BadAsideFile, BadIdentity, IdentityMissing, Quarantined};
         matches!(
             self,
-            BadIdentity { .. } | IdentityLost { .. } | BadAside { .. } | Quarantined { .. }
+            BadIdentity { .. } | IdentityMissing { .. } | BadAsideFile { .. } | Quarantined { .. }
         )
     }
 }

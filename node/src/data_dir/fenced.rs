@@ -10,11 +10,11 @@ const FILE: &str = "fenced.json";
 ///
 /// # Errors
 /// When the file cannot be written.
-pub fn remember_fenced(directory: &Path, fenced: bool) -> Result<(), DataDirError> {
+pub fn save_fenced(directory: &Path, fenced: bool) -> Result<(), DataDirError> {
     durable::write_json(&directory.join(FILE), &fenced)
 }
 
 /// False if the file cannot be read: the operator sees that, and fences again. Blocking.
-pub fn was_fenced(directory: &Path) -> bool {
+pub fn load_fenced(directory: &Path) -> bool {
     serde_json::from_slice(&std::fs::read(directory.join(FILE)).unwrap_or_default()).unwrap_or_default()
 }

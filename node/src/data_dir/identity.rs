@@ -13,7 +13,7 @@ pub const FORMAT: u32 = 1;
 
 /// Who the member is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct MemberIdentity {
     /// The format of the directory.
     pub format: u32,
     /// The cluster.
@@ -65,9 +65,9 @@ struct FormatOnly {
     format: u32,
 }
 
-impl Identity {
+impl MemberIdentity {
     /// The identity in this directory, if there is one.
-    pub(super) fn read(directory: &Path) -> Result<Option<Identity>, DataDirError> {
+    pub(super) fn read(directory: &Path) -> Result<Option<MemberIdentity>, DataDirError> {
         let Some(text) = durable::read_file(&directory.join("identity.json"))? else {
             return Ok(None);
         };
@@ -80,7 +80,7 @@ impl Identity {
             return Err(DataDirError::NewerFormat {
                 path: directory.to_owned(),
                 found: format,
-                known: FORMAT,
+                supported: FORMAT,
             });
         }
         let file: IdentityFile = serde_json::from_slice(&text).map_err(|error| damaged(error.to_string()))?;
@@ -95,7 +95,7 @@ impl Identity {
             return Err(damaged("memberId is 0".to_owned()));
         }
         let replaces = file.replaces.as_deref().map(str::parse).transpose();
-        Ok(Some(Identity {
+        Ok(Some(MemberIdentity {
             format: file.format,
             cluster,
             shard: file.shard,
@@ -105,7 +105,7 @@ impl Identity {
     }
 
     /// This identity, if the configuration means the same cluster and shard.
-    pub(super) fn accept(self, directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<Identity, DataDirError> {
+    pub(super) fn check_owner(self, directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<MemberIdentity, DataDirError> {
         let path = directory.to_owned();
         match cluster {
             Some(configured) if configured != self.cluster => Err(DataDirError::ForeignCluster {
@@ -123,18 +123,18 @@ impl Identity {
     }
 
     /// Makes a new member.
-    pub(super) fn create(directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<Identity, DataDirError> {
+    pub(super) fn create(directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<MemberIdentity, DataDirError> {
         let cluster = match cluster {
             Some(cluster) => cluster,
             None => new_cluster_id().map_err(|_| DataDirError::NoRandomness {
                 path: directory.to_owned(),
             })?,
         };
-        let identity = Identity {
+        let identity = MemberIdentity {
             format: FORMAT,
             cluster,
             shard,
-            member: Self::new_member(directory)?,
+            member: Self::new_member_id(directory)?,
             replaces: None,
         };
         identity.write(directory)?;
@@ -142,7 +142,7 @@ impl Identity {
     }
 
     /// A member id that no member has.
-    pub(super) fn new_member(directory: &Path) -> Result<u64, DataDirError> {
+    pub(super) fn new_member_id(directory: &Path) -> Result<u64, DataDirError> {
         let mut bytes = [0; 8];
         SystemRandom::new().fill(&mut bytes).map_err(|_| DataDirError::NoRandomness {
             path: directory.to_owned(),

@@ -9,17 +9,17 @@ use std::{
 
 use super::{
     durable,
-    error::{DataDirError, failed},
+    error::{DataDirError, io_error},
 };
 
 /// The lock, held until its last clone is dropped or the process ends, however it ends.
 #[derive(Clone, Debug)]
-pub struct Lock {
+pub struct DirLock {
     directory: PathBuf,
     _file: Arc<File>,
 }
 
-impl Lock {
+impl DirLock {
     /// The directory that it is for.
     pub fn directory(&self) -> &Path {
         &self.directory
@@ -31,11 +31,11 @@ impl Lock {
 ///
 /// # Errors
 /// When the directory cannot be made, or the other process does not let go.
-pub async fn acquire(directory: &Path, patience: Duration) -> Result<Lock, DataDirError> {
+pub async fn acquire_lock(directory: &Path, timeout: Duration) -> Result<DirLock, DataDirError> {
     durable::create_directory(directory)?;
     let path = directory.join("lock");
-    let fail = |error| failed("lock", &path)(error);
-    let lock = |file| Lock {
+    let fail = |error| io_error("lock", &path)(error);
+    let lock = |file| DirLock {
         directory: directory.to_owned(),
         _file: Arc::new(file),
     };
@@ -57,13 +57,13 @@ pub async fn acquire(directory: &Path, patience: Duration) -> Result<Lock, DataD
             let _ = sender.send(locked);
         })
         .map_err(fail)?;
-    match tokio::time::timeout(patience, receiver).await {
+    match tokio::time::timeout(timeout, receiver).await {
         Ok(Ok(Ok(file))) => Ok(lock(file)),
         Ok(Ok(Err(source))) => Err(fail(source)),
         Ok(Err(_)) => Err(fail(std::io::Error::other("the waiting thread ended"))),
         Err(_) => Err(DataDirError::Locked {
             path: directory.to_owned(),
-            waited: patience.as_secs(),
+            waited_secs: timeout.as_secs(),
         }),
     }
 }

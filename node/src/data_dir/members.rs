@@ -15,12 +15,12 @@ fn path(directory: &Path) -> PathBuf {
 ///
 /// # Errors
 /// When the file cannot be written.
-pub fn remember_members(directory: &Path, members: &[MemberAddress]) -> Result<(), DataDirError> {
+pub fn save_members(directory: &Path, members: &[MemberAddress]) -> Result<(), DataDirError> {
     durable::write_json(&path(directory), members)
 }
 
 /// The members as they were last known; empty if there were none, or the file cannot be read. Blocking.
-pub fn known_members(directory: &Path) -> Vec<MemberAddress> {
+pub fn load_members(directory: &Path) -> Vec<MemberAddress> {
     let text = std::fs::read(path(directory)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }

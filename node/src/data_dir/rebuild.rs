@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     durable,
-    error::{DataDirError, failed},
-    identity::Identity,
+    error::{DataDirError, io_error},
+    identity::MemberIdentity,
 };
 
 /// Two calls at once would share one temporary file.
-static WRITING: Mutex<()> = Mutex::new(());
+static WRITE_LOCK: Mutex<()> = Mutex::new(());
 
 /// A rebuild that is not finished. All functions block.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RebuildOrder {
+pub struct PendingRebuild {
     /// The first term of the new group.
     pub term: u64,
     /// The member's new id. The old group addresses the old one, so none of its frames is accepted any more.
@@ -27,15 +27,15 @@ pub struct RebuildOrder {
     member: u64,
 }
 
-impl RebuildOrder {
+impl PendingRebuild {
     /// Leaves the order for the next start.
     ///
     /// # Errors
     /// When the file cannot be written.
     pub fn write(directory: &Path, term: u64) -> Result<(), DataDirError> {
-        let _alone = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
-        let member = Identity::new_member(directory)?;
-        durable::write_json(&path(directory), &RebuildOrder { term, member })
+        let _guard = WRITE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let member = MemberIdentity::new_member_id(directory)?;
+        durable::write_json(&path(directory), &PendingRebuild { term, member })
     }
 
     /// The order, if there is one.
@@ -43,8 +43,8 @@ impl RebuildOrder {
     /// # Errors
     /// When the file cannot be read.
     pub fn read(directory: &Path) -> Result<Option<Self>, DataDirError> {
-        let order = durable::read_file(&path(directory))?.map(|bytes| serde_json::from_slice(&bytes));
-        order.transpose().map_err(|error| failed("read", &path(directory))(error.into()))
+        let parsed = durable::read_file(&path(directory))?.map(|bytes| serde_json::from_slice(&bytes));
+        parsed.transpose().map_err(|error| io_error("read", &path(directory))(error.into()))
     }
 
     /// Removes the order once it is carried out.
@@ -52,17 +52,17 @@ impl RebuildOrder {
     /// # Errors
     /// When the file cannot be removed.
     pub fn remove(directory: &Path) -> Result<(), DataDirError> {
-        std::fs::remove_file(path(directory)).map_err(failed("remove", &path(directory)))?;
+        std::fs::remove_file(path(directory)).map_err(io_error("remove", &path(directory)))?;
         durable::flush_directory(directory)
     }
 }
 
 /// The identity to start with: the ordered one, if there is an order.
-pub(super) fn take_new_id(directory: &Path, identity: Identity) -> Result<Identity, DataDirError> {
-    let Some(RebuildOrder { member, .. }) = RebuildOrder::read(directory)? else {
+pub(super) fn apply_new_id(directory: &Path, identity: MemberIdentity) -> Result<MemberIdentity, DataDirError> {
+    let Some(PendingRebuild { member, .. }) = PendingRebuild::read(directory)? else {
         return Ok(identity);
     };
-    let renamed = Identity {
+    let renamed = MemberIdentity {
         member,
         replaces: None,
         ..identity

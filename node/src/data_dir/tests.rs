@@ -3,7 +3,7 @@
 use super::*;
 use std::time::Duration;
 
-const SHORT: Duration = Duration::from_millis(50);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
 fn cluster(last: u8) -> ClusterId {
     let mut bytes = [7; 16];
@@ -14,21 +14,21 @@ fn cluster(last: u8) -> ClusterId {
 }
 
 async fn open(path: &Path, id: Option<ClusterId>, shard: u32) -> Result<DataDir, DataDirError> {
-    DataDir::open(acquire(path, SHORT).await?, id, shard)
+    DataDir::open(acquire_lock(path, LOCK_TIMEOUT).await?, id, shard)
 }
 
 #[tokio::test]
-async fn an_identity_is_made_once_and_kept() {
+async fn identity_is_created_once_and_survives_reopening() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("new/data");
     let first = open(&path, Some(cluster(1)), 0).await.expect("an empty directory");
     let identity = first.identity();
     assert_ne!(identity.member, 0);
-    assert_eq!(first.state_machine(), path.join("sm"));
+    assert_eq!(first.state_dir(), path.join("sm"));
     first.close();
-    let again = open(&path, Some(cluster(1)), 0).await.expect("our own directory");
-    assert_eq!(again.identity(), identity);
-    assert_eq!(again.state_machine(), path.join("sm"));
+    let reopened = open(&path, Some(cluster(1)), 0).await.expect("our own directory");
+    assert_eq!(reopened.identity(), identity);
+    assert_eq!(reopened.state_dir(), path.join("sm"));
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn two_members_never_share_an_id() {
 
 /// covers row 119
 #[tokio::test]
-async fn another_clusters_directory_is_refused_and_left_alone() {
+async fn foreign_directory_is_rejected_and_unchanged() {
     let directory = tempfile::tempdir().expect("a directory");
     open(directory.path(), Some(cluster(1)), 0).await.expect("a new member").close();
     let before = std::fs::read(directory.path().join("identity.json")).expect("written");
@@ -60,18 +60,18 @@ async fn another_clusters_directory_is_refused_and_left_alone() {
 
 /// covers row 16
 #[tokio::test]
-async fn a_newer_format_is_refused() {
+async fn newer_format_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("identity.json"), r#"{"format": 2, "somethingNew": {}}"#).expect("written");
     let error = open(directory.path(), None, 0).await.expect_err("a newer format");
-    let DataDirError::NewerFormat { found, known, .. } = error else {
+    let DataDirError::NewerFormat { found, supported, .. } = error else {
         panic!("{error}")
     };
-    assert_eq!((found, known), (2, FORMAT));
+    assert_eq!((found, supported), (2, FORMAT));
 }
 
 #[tokio::test]
-async fn damage_is_told_from_absence() {
+async fn damaged_and_missing_identity_give_different_errors() {
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("identity.json"), "").expect("written");
     let error = open(directory.path(), None, 0).await.expect_err("an empty file");
@@ -79,11 +79,11 @@ async fn damage_is_told_from_absence() {
     std::fs::remove_file(directory.path().join("identity.json")).expect("removed");
     std::fs::create_dir(directory.path().join("raft")).expect("made");
     let error = open(directory.path(), None, 0).await.expect_err("a log without an identity");
-    assert!(matches!(error, DataDirError::IdentityLost { part: "raft", .. }), "{error}");
+    assert!(matches!(error, DataDirError::IdentityMissing { subdir: "raft", .. }), "{error}");
 }
 
 #[tokio::test]
-async fn damage_is_noted_for_the_next_start() {
+async fn quarantine_survives_a_restart() {
     let directory = tempfile::tempdir().expect("a directory");
     let opened = open(directory.path(), None, 0).await.expect("a new member");
     opened.quarantine("a \"row\" has changed").expect("written");
@@ -96,14 +96,14 @@ async fn damage_is_noted_for_the_next_start() {
 }
 
 #[tokio::test]
-async fn a_second_process_waits_for_the_first() {
+async fn second_process_waits_for_the_lock() {
     let directory = tempfile::tempdir().expect("a directory");
     let first = open(directory.path(), None, 0).await.expect("a new member");
     let error = open(directory.path(), None, 0).await.expect_err("it is in use");
     assert!(matches!(error, DataDirError::Locked { .. }), "{error}");
     let waiting = tokio::spawn({
         let path = directory.path().to_owned();
-        async move { acquire(&path, Duration::from_secs(60)).await }
+        async move { acquire_lock(&path, Duration::from_secs(60)).await }
     });
     tokio::task::yield_now().await;
     first.close();
@@ -117,17 +117,17 @@ const SUCCESSOR: Successor = Successor {
 };
 
 /// A member with something in every part.
-async fn member(path: &Path) -> Identity {
+async fn populated_member(path: &Path) -> MemberIdentity {
     let opened = open(path, Some(SUCCESSOR.cluster), 0).await.expect("a new member");
     std::fs::write(path.join("raft/log"), "old").expect("written");
     std::fs::write(path.join("sm/CURRENT"), "0").expect("written");
-    remember_members(path, &[]).expect("written");
+    save_members(path, &[]).expect("written");
     quarantine(path, "a row is damaged").expect("written");
     opened.identity()
 }
 
 /// What is there after the data was put aside, however often that was interrupted.
-async fn assert_put_aside(path: &Path, old: Identity) -> Identity {
+async fn assert_moved_aside(path: &Path, old: MemberIdentity) -> MemberIdentity {
     let opened = open(path, Some(SUCCESSOR.cluster), 0).await.expect("a new member");
     let new = opened.identity();
     assert_ne!(new.member, old.member);
@@ -142,40 +142,40 @@ async fn assert_put_aside(path: &Path, old: Identity) -> Identity {
         panic!("one directory, not {aside:?}")
     };
     assert_eq!(std::fs::read_to_string(aside.join("raft/log")).expect("kept"), "old");
-    assert_eq!(DataDir::last_identity(aside), Some(old));
-    assert!(matches!(DataDir::last_identity_of(aside, old.cluster, old.shard), Ok(Some(found)) if found == old));
-    let other = DataDir::last_identity_of(aside, old.cluster, old.shard + 1);
+    assert_eq!(DataDir::try_identity(aside), Some(old));
+    assert!(matches!(DataDir::try_identity_for(aside, old.cluster, old.shard), Ok(Some(found)) if found == old));
+    let other = DataDir::try_identity_for(aside, old.cluster, old.shard + 1);
     assert!(matches!(other, Err(DataDirError::ForeignShard { .. })), "{other:?}");
     new
 }
 
 #[tokio::test]
-async fn a_quarantined_member_is_refused_and_put_aside_becomes_another() {
+async fn moving_quarantined_data_aside_creates_a_new_member() {
     let directory = tempfile::tempdir().expect("a directory");
-    let old = member(directory.path()).await;
+    let old = populated_member(directory.path()).await;
     let error = open(directory.path(), Some(SUCCESSOR.cluster), 0).await.expect_err("quarantined");
     assert!(error.is_damage() && error.to_string().contains("a row is damaged"), "{error}");
     let error = open(directory.path(), Some(cluster(1)), 0).await.expect_err("another cluster's");
     assert!(!error.is_damage(), "a foreign directory is never touched: {error}");
 
-    let lock = acquire(directory.path(), SHORT).await.expect("the lock");
-    let made = put_aside(&lock, Cause::Damaged, SUCCESSOR).expect("put aside");
+    let lock = acquire_lock(directory.path(), LOCK_TIMEOUT).await.expect("the lock");
+    let created = move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("put aside");
     drop(lock);
-    assert_eq!(assert_put_aside(directory.path(), old).await, made);
+    assert_eq!(assert_moved_aside(directory.path(), old).await, created);
     // And it is a member like any other.
-    DataDir::set_replaces(directory.path(), made, None).expect("written");
-    let again = open(directory.path(), Some(SUCCESSOR.cluster), 0).await.expect("its own directory");
-    assert_eq!(again.identity(), Identity { replaces: None, ..made });
+    DataDir::set_replaces(directory.path(), created, None).expect("written");
+    let reopened = open(directory.path(), Some(SUCCESSOR.cluster), 0).await.expect("its own directory");
+    assert_eq!(reopened.identity(), MemberIdentity { replaces: None, ..created });
 }
 
 /// Wherever a crash falls, the next start ends with the old member whole beside the new one.
 #[tokio::test]
-async fn putting_aside_goes_on_after_a_crash_between_any_two_steps() {
-    const PARTS: [&str; 5] = ["quarantine.json", "members.json", "raft", "sm", "identity.json"];
-    for moved in 0..=PARTS.len() + 1 {
+async fn move_aside_resumes_after_a_crash_at_any_step() {
+    const MEMBER_FILES: [&str; 5] = ["quarantine.json", "members.json", "raft", "sm", "identity.json"];
+    for moved in 0..=MEMBER_FILES.len() + 1 {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path();
-        let old = member(path).await;
+        let old = populated_member(path).await;
         let cluster = SUCCESSOR.cluster;
         let aside = format!(r#"{{"into": "damaged-7", "clusterId": "{cluster}", "shard": 0, "memberId": "9", "replaces": "42"}}"#);
         std::fs::write(path.join("aside.json"), aside).expect("written");
@@ -183,60 +183,60 @@ async fn putting_aside_goes_on_after_a_crash_between_any_two_steps() {
         if moved > 0 {
             std::fs::create_dir(&target).expect("made");
         }
-        for part in PARTS.into_iter().take(moved) {
+        for part in MEMBER_FILES.into_iter().take(moved) {
             std::fs::rename(path.join(part), target.join(part)).expect("moved");
         }
-        if moved > PARTS.len() {
-            let new = Identity {
+        if moved > MEMBER_FILES.len() {
+            let new = MemberIdentity {
                 member: 9,
                 replaces: SUCCESSOR.replaces,
                 ..old
             };
             new.write(path).expect("written");
         }
-        let new = assert_put_aside(path, old).await;
+        let new = assert_moved_aside(path, old).await;
         assert_eq!(new.member, 9, "after {moved} steps");
     }
 }
 
 #[tokio::test]
-async fn only_the_newest_data_is_kept_aside() {
+async fn move_aside_keeps_only_the_newest_data() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
     for name in ["damaged-1", "removed-2", "damaged-by-me", "damaged-"] {
         std::fs::create_dir(path.join(name)).expect("made");
     }
-    let old = member(path).await;
-    let lock = acquire(path, SHORT).await.expect("the lock");
-    put_aside(&lock, Cause::Damaged, SUCCESSOR).expect("put aside");
+    let old = populated_member(path).await;
+    let lock = acquire_lock(path, LOCK_TIMEOUT).await.expect("the lock");
+    move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("put aside");
     drop(lock);
-    let left = |name: &str| path.join(name).exists();
-    assert!(!left("damaged-1") && !left("removed-2"));
-    assert!(left("damaged-by-me") && left("damaged-"), "a person's own names are left alone");
+    let exists = |name: &str| path.join(name).exists();
+    assert!(!exists("damaged-1") && !exists("removed-2"));
+    assert!(exists("damaged-by-me") && exists("damaged-"), "a person's own names are left alone");
     std::fs::remove_dir(path.join("damaged-by-me")).expect("removed");
     std::fs::remove_dir(path.join("damaged-")).expect("removed");
-    assert_put_aside(path, old).await;
+    assert_moved_aside(path, old).await;
 }
 
 /// Every byte of every small file, flipped: read as before, or damage; never another member's identity, and never an error that a restart
 /// would not mend.
 #[tokio::test]
-async fn a_flipped_bit_in_a_small_file_is_found_or_harmless() {
+async fn bit_flip_in_identity_is_detected_or_harmless() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
     let identity = open(path, Some(SUCCESSOR.cluster), 0).await.expect("a new member").identity();
     let file = path.join("identity.json");
-    let whole = std::fs::read(&file).expect("the file");
-    for at in 0..whole.len() {
+    let original = std::fs::read(&file).expect("the file");
+    for offset in 0..original.len() {
         for bit in [0, 3, 7] {
-            let mut bytes = whole.clone();
-            bytes[at] ^= 1 << bit;
+            let mut bytes = original.clone();
+            bytes[offset] ^= 1 << bit;
             std::fs::write(&file, &bytes).expect("written");
             match open(path, Some(SUCCESSOR.cluster), 0).await {
-                Ok(opened) => assert_eq!(opened.identity(), identity, "byte {at} bit {bit}"),
+                Ok(opened) => assert_eq!(opened.identity(), identity, "byte {offset} bit {bit}"),
                 // A digit of the format: the program that wrote that format knows how to check it.
                 Err(DataDirError::NewerFormat { .. }) => {}
-                Err(error) => assert!(error.is_damage(), "byte {at} bit {bit}: {error}"),
+                Err(error) => assert!(error.is_damage(), "byte {offset} bit {bit}: {error}"),
             }
         }
     }

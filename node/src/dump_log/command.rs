@@ -7,13 +7,13 @@ use kvfleet_api::{admin::Settings, tenant::TenantConfig};
 use serde::Serialize;
 
 use crate::state::{
-    Add, Bound, Check, Command, Condition, Delete, End, Level, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, Write,
+    Add, Check, Command, Condition, Delete, Level, ListEnd, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, WorkLimit, Write,
 };
 
 /// A command.
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(super) enum Readable {
+pub(super) enum ReadableCommand {
     Write {
         tenant: u32,
         /// The hash of the request's key, hexadecimal.
@@ -133,7 +133,7 @@ pub(super) enum ReadableOperation {
     Push {
         key: String,
         #[serde(with = "ReadableEnd")]
-        end: End,
+        end: ListEnd,
         #[serde(with = "ReadableTtl")]
         ttl: Ttl,
         #[serde(with = "ReadableCondition")]
@@ -146,7 +146,7 @@ pub(super) enum ReadableOperation {
         key: String,
         count: u32,
         #[serde(with = "ReadableEnd")]
-        end: End,
+        end: ListEnd,
         #[serde(with = "ReadableTtl")]
         ttl: Ttl,
         #[serde(with = "ReadableCondition")]
@@ -179,7 +179,7 @@ pub(super) enum Value {
 }
 
 impl Value {
-    fn of(bytes: &Bytes) -> Value {
+    fn new(bytes: &Bytes) -> Value {
         match std::str::from_utf8(bytes) {
             Ok(text) => Value::Text(text.to_owned()),
             Err(_) => Value::Base64(STANDARD.encode(bytes)),
@@ -187,9 +187,9 @@ impl Value {
     }
 }
 
-/// How an [`End`] is written.
+/// How an [`ListEnd`] is written.
 #[derive(Serialize)]
-#[serde(remote = "End", rename_all = "camelCase")]
+#[serde(remote = "ListEnd", rename_all = "camelCase")]
 enum ReadableEnd {
     Head,
     Tail,
@@ -218,7 +218,7 @@ enum ReadableCondition {
 }
 
 impl ReadableOperation {
-    fn of(operation: Operation, values: bool) -> ReadableOperation {
+    fn new(operation: Operation, show_values: bool) -> ReadableOperation {
         match operation {
             Operation::Put(Put {
                 key,
@@ -236,7 +236,7 @@ impl ReadableOperation {
                 ttl,
                 condition,
                 value_bytes: value.len(),
-                value: values.then(|| Value::of(&value)),
+                value: show_values.then(|| Value::new(&value)),
             },
             Operation::Delete(Delete { key, condition }) => ReadableOperation::Delete { key, condition },
             Operation::Update(Update {
@@ -251,7 +251,7 @@ impl ReadableOperation {
                 ttl,
                 condition,
                 value_bytes: value.as_ref().map(|new| new.value.len()),
-                value: value.filter(|_| values).map(|new| Value::of(&new.value)),
+                value: value.filter(|_| show_values).map(|new| Value::new(&new.value)),
             },
             Operation::Push(Push {
                 key,
@@ -265,7 +265,7 @@ impl ReadableOperation {
                 ttl,
                 condition,
                 values_bytes: elements.len(),
-                values: values.then(|| Value::of(&elements)),
+                values: show_values.then(|| Value::new(&elements)),
             },
             Operation::Pop(Pop {
                 key,
@@ -283,15 +283,15 @@ impl ReadableOperation {
             Operation::Add(Add {
                 key,
                 amount,
-                least,
-                most,
+                min,
+                max,
                 ttl,
                 condition,
             }) => ReadableOperation::Add {
                 key,
                 amount,
-                least,
-                most,
+                least: min,
+                most: max,
                 ttl,
                 condition,
             },
@@ -299,16 +299,16 @@ impl ReadableOperation {
                 let Timed { timestamp_ms, operation } = *timed;
                 ReadableOperation::Timed {
                     timestamp_ms,
-                    operation: Box::new(ReadableOperation::of(operation, values)),
+                    operation: Box::new(ReadableOperation::new(operation, show_values)),
                 }
             }
         }
     }
 }
 
-impl Readable {
+impl ReadableCommand {
     /// With the value itself only if `values`: otherwise a log can be shown without showing what tenants keep.
-    pub(super) fn of(command: Command, values: bool) -> Readable {
+    pub(super) fn new(command: Command, show_values: bool) -> ReadableCommand {
         match command {
             Command::Write(Write {
                 tenant: TenantId(tenant),
@@ -320,8 +320,8 @@ impl Readable {
                 victims,
             }) => {
                 let check = |Check { key, condition }| ReadableCheck { key, condition };
-                let operation = |operation| ReadableOperation::of(operation, values);
-                Readable::Write {
+                let operation = |operation| ReadableOperation::new(operation, show_values);
+                ReadableCommand::Write {
                     tenant,
                     request: request.map(|request| format!("{:032x}", request.key)),
                     checks: checks.into_iter().map(check).collect(),
@@ -332,55 +332,55 @@ impl Readable {
                 }
             }
             Command::Sweep {
-                limit: Bound { rows, bytes },
-            } => Readable::Sweep { rows, bytes },
+                limit: WorkLimit { rows, bytes },
+            } => ReadableCommand::Sweep { rows, bytes },
             Command::Reap {
-                limit: Bound { rows, bytes },
-            } => Readable::Reap { rows, bytes },
+                limit: WorkLimit { rows, bytes },
+            } => ReadableCommand::Reap { rows, bytes },
             Command::SweepTenant {
                 tenant: TenantId(tenant),
                 keys,
                 bytes,
-            } => Readable::SweepTenant { tenant, keys, bytes },
-            Command::PutTenant { name, config } => Readable::PutTenant {
+            } => ReadableCommand::SweepTenant { tenant, keys, bytes },
+            Command::PutTenant { name, config } => ReadableCommand::PutTenant {
                 name,
                 config: Box::new(config),
             },
-            Command::ReleaseTenant { name, uid } => Readable::ReleaseTenant { name, uid },
-            Command::DeleteTenant { name, uid } => Readable::DeleteTenant { name, uid },
-            Command::PutSettings(settings) => Readable::PutSettings { settings },
+            Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
+            Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },
+            Command::PutSettings(settings) => ReadableCommand::PutSettings { settings },
             Command::SpendToken {
                 token,
                 member,
                 expires_at_ms,
-            } => Readable::SpendToken {
+            } => ReadableCommand::SpendToken {
                 token: token.to_string(),
                 member: member.to_string(),
                 expires_at_ms,
             },
-            Command::RaiseLevel { level: Level(level) } => Readable::RaiseLevel { level },
+            Command::RaiseLevel { level: Level(level) } => ReadableCommand::RaiseLevel { level },
             Command::DeleteRange {
                 tenant: TenantId(tenant),
                 prefix,
-            } => Readable::DeleteRange { tenant, prefix },
+            } => ReadableCommand::DeleteRange { tenant, prefix },
             Command::ReapRange {
                 tenant: TenantId(tenant),
                 revision,
                 keys,
                 next,
-            } => Readable::ReapRange {
+            } => ReadableCommand::ReapRange {
                 tenant,
                 revision,
                 keys,
                 next,
             },
-            Command::Converted(command) => Readable::of(*command, values),
+            Command::Converted(command) => ReadableCommand::new(*command, show_values),
             Command::ReapTombstones {
                 tenant: TenantId(tenant),
                 keys,
                 until_ms,
                 next_ms,
-            } => Readable::ReapTombstones {
+            } => ReadableCommand::ReapTombstones {
                 tenant,
                 keys,
                 until_ms,

@@ -8,11 +8,11 @@ use crate::{
     app::App,
     auth::Authenticator,
     http::relay::Relay,
-    telemetry::{metrics::Requests, otlp::Spans},
+    telemetry::{metrics::RequestMetrics, otlp::SpanSender},
 };
 
-/// What the data port serves from. [`Port::answer`] answers a request.
-pub struct Port {
+/// What the data port serves from. [`DataPort::answer`] answers a request.
+pub struct DataPort {
     /// The calls.
     pub app: App,
     /// Who calls.
@@ -20,9 +20,9 @@ pub struct Port {
     /// The way to the tenants of other shards.
     pub relay: Arc<Relay>,
     /// Where answers are counted.
-    pub requests: Requests,
+    pub metrics: RequestMetrics,
     /// The member's name, for answers that tell who gave them; none when it is no header value.
     pub name: Option<HeaderValue>,
     /// Where requests go whose callers record their traces; none: nowhere.
-    pub spans: Option<Spans>,
+    pub spans: Option<SpanSender>,
 }

@@ -3,18 +3,18 @@
 //! In: a request whose token is genuine and names another shard. Out: that shard's answer; both bodies are streamed. Absent: a table of
 //! routes, and every decision about the tenant: the member that answers checks the token again, and admits and counts the request.
 
-mod accounts;
 mod addresses;
-mod answer;
 mod connection;
 mod link;
+mod relayed_body;
+mod share_keys;
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-pub use addresses::{Addresses, beside};
+pub use addresses::{ShardAddresses, derive_addresses};
 use axum::{
     body::Body,
     extract::Request,
@@ -25,11 +25,11 @@ use hyper::body::Body as _;
 use kvfleet_api::{Code, error::Outcome, token::Claims};
 use tokio::sync::watch;
 
-use self::{accounts::Accounts, answer::Answer, connection::greeting, link::Links};
-use crate::{limits::fair_share::Shares, net::tls::TlsDirectory, protocol::problem::Failure, telemetry::metrics::Figure};
+use self::{connection::probe_path, link::Links, relayed_body::RelayedBody, share_keys::ShareKeys};
+use crate::{limits::fair_share::SharePool, net::tls::TlsDirectory, protocol::problem::Failure, telemetry::metrics::MetricSample};
 
 /// Members that one request is offered to.
-const ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 /// Among the extensions of a request that came from a member, which has shown its certificate.
 #[derive(Clone, Copy, Debug)]
@@ -37,11 +37,11 @@ pub struct Forwarded;
 
 /// When an answer ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lasts {
+pub enum ResponseKind {
     /// By itself.
-    UntilAnswered,
+    Finite,
     /// When this member goes, at the latest: a feed.
-    UntilClosed,
+    Feed,
 }
 
 /// This member's way to the other shards.
@@ -50,23 +50,23 @@ pub struct Relay {
     /// None for a member that knows of no other shard.
     links: Option<Links>,
     /// One for each request under way. Each has a connection with buffers of a fixed size, so this bounds memory too.
-    places: Arc<Shares>,
-    accounts: Accounts,
+    slots: Arc<SharePool>,
+    share_keys: ShareKeys,
     /// Requests that found no place.
-    refused: AtomicU64,
+    rejected: AtomicU64,
     closed: watch::Sender<bool>,
 }
 
 impl Relay {
     /// For a member of `shard` that may hold so many connections to the others.
-    pub fn new(shard: u32, others: Option<(Addresses, TlsDirectory)>, connections: usize) -> Arc<Self> {
+    pub fn new(shard: u32, others: Option<(ShardAddresses, TlsDirectory)>, connections: usize) -> Arc<Self> {
         let idle = connections / 5;
         Arc::new(Relay {
             shard,
             links: others.map(|(addresses, tls)| Links::new(addresses, tls, idle)),
-            places: Shares::new((connections - idle) as u64),
-            accounts: Accounts::new(),
-            refused: AtomicU64::new(0),
+            slots: SharePool::new((connections - idle) as u64),
+            share_keys: ShareKeys::new(),
+            rejected: AtomicU64::new(0),
             closed: watch::Sender::new(false),
         })
     }
@@ -84,11 +84,11 @@ impl Relay {
     }
 
     /// For the metrics port.
-    pub fn figures(&self) -> [Figure; 2] {
-        let refused = self.refused.load(Ordering::Relaxed);
+    pub fn metrics(&self) -> [MetricSample; 2] {
+        let rejected = self.rejected.load(Ordering::Relaxed);
         [
-            Figure::gauge("relay_requests", "Requests under way to other shards", self.places.held()),
-            Figure::counter("relay_refused", "Requests for other shards that found no place", refused),
+            MetricSample::gauge("relay_requests", "Requests under way to other shards", self.slots.held()),
+            MetricSample::counter("relay_refused", "Requests for other shards that found no place", rejected),
         ]
     }
 
@@ -98,8 +98,8 @@ impl Relay {
     }
 
     /// The answer to a member that asks whether this one serves its shard; none for any other request.
-    pub fn greet(&self, head: &Parts, is_ready: impl FnOnce() -> bool) -> Option<Response> {
-        if head.extensions.get::<Forwarded>().is_none() || head.uri.path() != greeting(self.shard) {
+    pub fn handle_probe(&self, head: &Parts, is_ready: impl FnOnce() -> bool) -> Option<Response> {
+        if head.extensions.get::<Forwarded>().is_none() || head.uri.path() != probe_path(self.shard) {
             return None;
         }
         let is_closed = *self.closed.borrow();
@@ -115,11 +115,11 @@ impl Relay {
     ///
     /// # Errors
     /// `overloaded`, `draining`; `no-leader` when that shard does not answer, with the outcome.
-    pub async fn forward(&self, claims: &Claims, head: &Parts, body: Body, lasts: Lasts) -> Result<Response, Failure> {
+    pub async fn forward(&self, claims: &Claims, head: &Parts, body: Body, kind: ResponseKind) -> Result<Response, Failure> {
         let shard = claims.shard;
         if head.extensions.get::<Forwarded>().is_some() {
             // An address has passed to a pod of another shard. One hop at most: no request can go round.
-            return Err(unanswered(shard, Outcome::NotApplied));
+            return Err(shard_unavailable(shard, Outcome::NotApplied));
         }
         let Some(links) = &self.links else {
             let detail = format!(
@@ -128,42 +128,42 @@ impl Relay {
             );
             return Err(Failure::new(Code::TokenInvalid, detail));
         };
-        let Some(place) = self.places.try_take(self.accounts.of(claims), 1) else {
-            self.refused.fetch_add(1, Ordering::Relaxed);
+        let Some(slot) = self.slots.try_acquire(self.share_keys.key_for(claims), 1) else {
+            self.rejected.fetch_add(1, Ordering::Relaxed);
             let detail = "this member forwards too many requests of the tenant to its shard: make fewer at a time, then try again";
             return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));
         };
-        let is_repeatable = matches!(head.method, Method::GET | Method::HEAD) && body.is_end_stream();
-        let mut request = outgoing(head, body);
-        for _ in 0..ATTEMPTS {
-            let Some(link) = links.to(shard).await else { break };
+        let can_retry = matches!(head.method, Method::GET | Method::HEAD) && body.is_end_stream();
+        let mut request = outgoing_request(head, body);
+        for _ in 0..MAX_ATTEMPTS {
+            let Some(link) = links.get(shard).await else { break };
             let Some(mut connection) = link.connection().await else { continue };
             let sent = tokio::select! {
                 sent = connection.sender.try_send_request(request) => sent.map_err(|mut error| error.take_message()),
                 () = link.lost() => Err(None),
-                () = self.ended(lasts) => return Err(Failure::new(Code::Draining, "this member is shutting down; try again: another one answers")),
+                () = self.wait_closed(kind) => return Err(Failure::new(Code::Draining, "this member is shutting down; try again: another one answers")),
             };
             request = match sent {
-                Ok(response) => return Ok(Answer::pass_on(response, link, connection, place, self.ended(lasts))),
+                Ok(response) => return Ok(RelayedBody::wrap_response(response, link, connection, slot, self.wait_closed(kind))),
                 // No byte of it was sent.
                 Err(Some(unsent)) => unsent,
-                Err(None) if is_repeatable => outgoing(head, Body::empty()),
-                Err(None) => return Err(unanswered(shard, Outcome::Unknown)),
+                Err(None) if can_retry => outgoing_request(head, Body::empty()),
+                Err(None) => return Err(shard_unavailable(shard, Outcome::Unknown)),
             };
         }
-        Err(unanswered(shard, Outcome::NotApplied))
+        Err(shard_unavailable(shard, Outcome::NotApplied))
     }
 
-    fn ended(&self, lasts: Lasts) -> impl Future<Output = ()> + Send + use<> {
+    fn wait_closed(&self, kind: ResponseKind) -> impl Future<Output = ()> + Send + use<> {
         let mut closed = self.closed.subscribe();
         async move {
-            let _ = closed.wait_for(|closed| *closed && lasts == Lasts::UntilClosed).await;
+            let _ = closed.wait_for(|closed| *closed && kind == ResponseKind::Feed).await;
         }
     }
 }
 
 /// The same request for the next connection, which has its own framing (RFC 9110, 7.6.1).
-fn outgoing(head: &Parts, body: Body) -> Request {
+fn outgoing_request(head: &Parts, body: Body) -> Request {
     let mut headers = head.headers.clone();
     for name in [
         header::CONNECTION,
@@ -187,7 +187,7 @@ fn outgoing(head: &Parts, body: Body) -> Request {
     request
 }
 
-fn unanswered(shard: u32, outcome: Outcome) -> Failure {
+fn shard_unavailable(shard: u32, outcome: Outcome) -> Failure {
     Failure::new(
         Code::NoLeader,
         format!("shard {shard}, which holds the tenant, does not answer; try again"),

@@ -1,14 +1,14 @@
 //! What a request says, read strictly: whatever is not understood is refused by name, never left out.
 //!
-//! In: head and body as they came. Out: parsed values, in the types of `app` and `state`; [`call::Call`] holds the request while it is handled.
+//! In: head and body as they came. Out: parsed values, in the types of `app` and `state`; [`context::Call`] holds the request while it is handled.
 //! Absent: answers.
 
 pub(super) mod body;
 pub(super) mod boolean;
-pub(super) mod call;
 mod canonical;
 pub(super) mod coding;
 pub(super) mod condition;
+pub(super) mod context;
 pub(super) mod cursor;
 mod decoder;
 pub(super) mod expiry;
@@ -25,6 +25,6 @@ pub(super) mod operations;
 pub(super) mod patch;
 pub(super) mod prefer;
 pub(super) mod query;
-pub(super) mod refuse;
+pub(super) mod reject;
 pub(super) mod timestamp;
 mod trace;

@@ -7,7 +7,7 @@ use super::request::key;
 use crate::protocol::problem::Failure;
 
 /// The longest name of a tenant.
-const LONGEST_NAME: usize = 63;
+const MAX_TENANT_NAME_BYTES: usize = 63;
 
 /// What a path names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(super) enum Resource {
     /// `/api/v1/openapi.json`.
     OpenApi,
     /// `/api/v1/docs/errors/{code}`.
-    Page(String),
+    ErrorPage(String),
     /// `/api/v1/docs/swagger/{file}`, and what leads there: what follows `/docs`.
     Docs(String),
 }
@@ -67,7 +67,7 @@ impl Route {
             return route(Resource::OpenApi);
         }
         if let Some(code) = rest.strip_prefix("docs/errors/") {
-            return route(Resource::Page(code.to_owned()));
+            return route(Resource::ErrorPage(code.to_owned()));
         }
         if let Some(path) = rest.strip_prefix("docs").filter(|path| path.is_empty() || path.starts_with('/')) {
             return route(Resource::Docs(path.to_owned()));
@@ -99,7 +99,7 @@ impl Route {
         // and is not worth a place in the log.
         let tenant = key::decode(tenant)
             .ok()
-            .filter(|name| name.len() <= LONGEST_NAME)
+            .filter(|name| name.len() <= MAX_TENANT_NAME_BYTES)
             .unwrap_or_default();
         Ok(Route { resource, tenant })
     }
@@ -121,7 +121,7 @@ impl Route {
             Resource::Usage => path::USAGE,
             Resource::Changes => path::CHANGES,
             Resource::Whoami => path::WHOAMI,
-            Resource::Page(_) => path::ERROR,
+            Resource::ErrorPage(_) => path::ERROR,
             Resource::Docs(_) => path::SWAGGER,
         }
     }

@@ -6,7 +6,7 @@
 
 mod head;
 mod idle;
-mod members;
+mod member_tls;
 mod request_body;
 mod socket;
 mod streamed;
@@ -40,96 +40,100 @@ use tokio::{
 
 pub(super) use head::check_size;
 use idle::IdleTimer;
-pub(crate) use idle::looks;
+pub(crate) use idle::watchdog;
 use request_body::BodyState;
 use socket::Socket;
-use streamed::Streamed;
+use streamed::StreamedBody;
 
 use crate::{
     http::relay::Forwarded,
     net::{
-        connections::{Activity, Roster, Seat, Watched},
+        connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream},
         tls::TlsDirectory,
     },
 };
 
 /// How long a request's head may take, and how long a connection may be idle: hyper has one clock for both. Above the 60 s that load
 /// balancers usually keep an idle connection, so that they close it and not we, under a request that is on its way.
-const HEAD: Duration = Duration::from_secs(75);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
-const HARD_HEAD_BYTES: usize = 128 << 10;
+const MAX_HEAD_BYTES: usize = 128 << 10;
 
 /// Time for which a server that shuts down still drains a refused body.
-const DRAIN_AT_SHUTDOWN: Duration = Duration::from_secs(2);
+const SHUTDOWN_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running server. Dropping it stops it at once.
 pub struct Server {
     closing: Arc<AtomicBool>,
-    stop: Arc<watch::Sender<Stop>>,
-    accepting: tokio::task::JoinHandle<()>,
+    stop: Arc<watch::Sender<Shutdown>>,
+    accept_task: tokio::task::JoinHandle<()>,
 }
 
 /// How connections end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stop {
+enum Shutdown {
     /// Not yet.
-    No,
+    None,
     /// When their requests are answered.
-    Answered,
+    Graceful,
     /// At once.
-    Now,
+    Immediate,
 }
 
 /// Ends a server's connections from a thread that may wait for nothing.
 #[derive(Clone, Debug)]
-pub struct Cut(Arc<watch::Sender<Stop>>);
+pub struct ServerAborter(Arc<watch::Sender<Shutdown>>);
 
-impl Cut {
+impl ServerAborter {
     /// Breaks every connection off: who waits for an answer learns at once that none will come.
-    pub fn cut(&self) {
-        self.0.send_replace(Stop::Now);
+    pub fn abort(&self) {
+        self.0.send_replace(Shutdown::Immediate);
     }
 }
 
 /// Serves a listener from now on with what `answer` makes of each request; its connections sit in `roster`.
-pub fn serve<A, F>(listener: TcpListener, roster: Arc<Roster>, answer: A) -> Server
+pub fn serve<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    serve_with_members(listener, roster, None, answer)
+    serve_with_members(listener, limiter, None, handler)
 }
 
 /// The same; with `tls`, a connection that begins with a handshake is a member's, and its requests are [`Forwarded`].
-pub fn serve_with_members<A, F>(listener: TcpListener, roster: Arc<Roster>, tls: Option<TlsDirectory>, answer: A) -> Server
+pub fn serve_with_members<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, tls: Option<TlsDirectory>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
     let closing = Arc::new(AtomicBool::new(false));
-    let (stop, mut stopped) = watch::channel(Stop::No);
-    let (stop, closes) = (Arc::new(stop), Arc::clone(&closing));
-    let accepting = tokio::spawn(async move {
+    let (stop, mut stopped) = watch::channel(Shutdown::None);
+    let (stop, task_closing) = (Arc::new(stop), Arc::clone(&closing));
+    let accept_task = tokio::spawn(async move {
         loop {
-            let (stream, _, seat) = tokio::select! {
+            let (stream, _, slot) = tokio::select! {
                 biased;
                 _ = stopped.changed() => return,
-                accepted = roster.accept(&listener) => accepted,
+                accepted = limiter.accept(&listener) => accepted,
             };
-            let number = seat.number();
-            let task = tokio::spawn(connection(
+            let id = slot.id();
+            let task = tokio::spawn(serve_connection(
                 stream,
                 tls.clone(),
-                answer.clone(),
-                Arc::clone(&closes),
+                handler.clone(),
+                Arc::clone(&task_closing),
                 stopped.clone(),
-                seat,
+                slot,
             ));
-            roster.seated(number, task.abort_handle());
+            limiter.set_task(id, task.abort_handle());
         }
     });
-    Server { closing, stop, accepting }
+    Server {
+        closing,
+        stop,
+        accept_task,
+    }
 }
 
 impl Server {
@@ -139,35 +143,35 @@ impl Server {
     }
 
     /// For an emergency.
-    pub fn cutter(&self) -> Cut {
-        Cut(Arc::clone(&self.stop))
+    pub fn aborter(&self) -> ServerAborter {
+        ServerAborter(Arc::clone(&self.stop))
     }
 
     /// Takes no more connections and no more requests; returns when those under way are answered.
     pub async fn close(self) {
         self.close_connections();
         // The accepting task has a receiver, and every connection has one.
-        self.stop.send_replace(Stop::Answered);
+        self.stop.send_replace(Shutdown::Graceful);
         self.stop.closed().await;
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
         self.stop.send_if_modified(|stop| {
-            let first = *stop == Stop::No;
-            if first {
-                *stop = Stop::Answered;
+            let was_running = *stop == Shutdown::None;
+            if was_running {
+                *stop = Shutdown::Graceful;
             }
-            first
+            was_running
         });
     }
 }
 
 /// What the requests of a connection share.
-struct Shared {
-    activity: Arc<Activity>,
+struct ConnectionState {
+    activity: Arc<ConnectionActivity>,
     closing: Arc<AtomicBool>,
     body: Arc<BodyState>,
 }
@@ -181,16 +185,16 @@ enum Persistence {
 }
 
 impl Persistence {
-    fn of<B>(request: &Request<B>) -> Self {
+    fn for_request<B>(request: &Request<B>) -> Self {
         match request.version() {
-            Version::HTTP_10 if head::asks_keep_alive(request.headers()) => Persistence::Http10KeepAlive,
+            Version::HTTP_10 if head::requests_keep_alive(request.headers()) => Persistence::Http10KeepAlive,
             Version::HTTP_10 => Persistence::Http10,
             _ => Persistence::Http11,
         }
     }
 }
 
-impl Shared {
+impl ConnectionState {
     /// Adds `Connection: close` if the connection ends after this response. hyper adds it if the client has asked for that.
     fn announce_close(&self, persistence: Persistence, response: &mut Response) {
         let is_persistent = match persistence {
@@ -215,13 +219,13 @@ impl Shared {
     }
 }
 
-async fn connection<A, F>(
+async fn serve_connection<A, F>(
     stream: TcpStream,
     tls: Option<TlsDirectory>,
-    answer: A,
+    handler: A,
     closing: Arc<AtomicBool>,
-    mut stopped: watch::Receiver<Stop>,
-    seat: Seat,
+    mut stopped: watch::Receiver<Shutdown>,
+    slot: ConnectionSlot,
 ) where
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
@@ -234,81 +238,89 @@ async fn connection<A, F>(
         None => None,
         Some(tls) => tokio::select! {
             biased;
-            is_member = members::begins_with_tls(&stream) => is_member.then_some(tls),
-            () = tokio::time::sleep(HEAD) => return,
-            () = until(&mut stopped, |stop| stop != Stop::No) => return,
+            is_member = member_tls::starts_with_tls(&stream) => is_member.then_some(tls),
+            () = tokio::time::sleep(HEAD_TIMEOUT) => return,
+            () = wait_until(&mut stopped, |stop| stop != Shutdown::None) => return,
         },
     };
-    let stream = Watched::new(stream, Arc::clone(seat.activity()));
+    let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
     let Some(tls) = tls else {
         // A forwarded request was checked by the member that received it.
         let checked = move |request: Request<Body>| match head::check(&request) {
-            Ok(()) => Either::Left(answer(request)),
-            Err(failure) => Either::Right(Box::pin(std::future::ready(head::refusal(failure)))),
+            Ok(()) => Either::Left(handler(request)),
+            Err(failure) => Either::Right(Box::pin(std::future::ready(head::error_response(failure)))),
         };
-        return requests(stream, checked, closing, stopped, seat).await;
+        return serve_requests(stream, checked, closing, stopped, slot).await;
     };
     let forwarded = move |mut request: Request<Body>| {
         request.extensions_mut().insert(Forwarded);
-        answer(request)
+        handler(request)
     };
     // Boxed: the connections of clients would carry the room for it.
-    if let Some(stream) = Box::pin(members::accept(stream, &tls)).await {
-        Box::pin(requests(stream, forwarded, closing, stopped, seat)).await;
+    if let Some(stream) = Box::pin(member_tls::accept(stream, &tls)).await {
+        Box::pin(serve_requests(stream, forwarded, closing, stopped, slot)).await;
     }
 }
 
-async fn requests<S, A, F>(stream: S, answer: A, closing: Arc<AtomicBool>, mut stopped: watch::Receiver<Stop>, seat: Seat)
-where
+async fn serve_requests<S, A, F>(
+    stream: S,
+    handler: A,
+    closing: Arc<AtomicBool>,
+    mut stopped: watch::Receiver<Shutdown>,
+    slot: ConnectionSlot,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let (activity, body) = (Arc::clone(seat.activity()), Arc::<BodyState>::default());
+    let (activity, body) = (Arc::clone(slot.activity()), Arc::<BodyState>::default());
     let socket = Socket::new(stream, Arc::clone(&activity), Arc::clone(&body));
-    let shared = Arc::new(Shared { activity, closing, body });
+    let shared = Arc::new(ConnectionState { activity, closing, body });
     let service = service_fn(move |request: Request<Incoming>| {
-        let persistence = Persistence::of(&request);
-        let answer = shared.activity.begin().then(|| answer(request.map(|body| shared.body.track(body))));
+        let persistence = Persistence::for_request(&request);
+        let handler = shared
+            .activity
+            .begin_request()
+            .then(|| handler(request.map(|body| shared.body.track(body))));
         let shared = Arc::clone(&shared);
         async move {
-            let Some(answer) = answer else {
+            let Some(handler) = handler else {
                 // The connection was let go while this head came: its task is about to end, and nothing has begun.
                 return std::future::pending().await;
             };
-            let mut response = answer.await;
+            let mut response = handler.await;
             shared.announce_close(persistence, &mut response);
             if response.body().size_hint().exact().is_none() {
-                return Ok(response.map(|body| Body::new(Streamed::new(body, Arc::clone(&shared.activity)))));
+                return Ok(response.map(|body| Body::new(StreamedBody::new(body, Arc::clone(&shared.activity)))));
             }
-            shared.activity.answered();
+            shared.activity.response_ready();
             Ok::<_, Infallible>(response)
         }
     });
-    let mut serving = http1::Builder::new()
+    let mut conn = http1::Builder::new()
         .timer(IdleTimer)
-        .header_read_timeout(HEAD)
-        .max_buf_size(HARD_HEAD_BYTES)
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_buf_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(socket), service);
     // Clients break off connections at any moment; that is no news.
     tokio::select! {
-        _ = &mut serving => {}
-        () = looks(seat.activity()) => return,
-        () = until(&mut stopped, |stop| stop != Stop::No) => {
-            std::pin::Pin::new(&mut serving).graceful_shutdown();
+        _ = &mut conn => {}
+        () = watchdog(slot.activity()) => return,
+        () = wait_until(&mut stopped, |stop| stop != Shutdown::None) => {
+            std::pin::Pin::new(&mut conn).graceful_shutdown();
             tokio::select! {
-                _ = &mut serving => {}
-                () = cut_off(&mut stopped) => return,
+                _ = &mut conn => {}
+                () = wait_aborted(&mut stopped) => return,
             }
         }
     }
     let closing = {
-        let parts = serving.into_parts();
+        let parts = conn.into_parts();
         Box::pin(parts.io.into_inner().close(parts.read_buf))
     };
     let shutdown = async {
-        until(&mut stopped, |stop| stop != Stop::No).await;
-        let _ = tokio::time::timeout(DRAIN_AT_SHUTDOWN, cut_off(&mut stopped)).await;
+        wait_until(&mut stopped, |stop| stop != Shutdown::None).await;
+        let _ = tokio::time::timeout(SHUTDOWN_DRAIN_TIMEOUT, wait_aborted(&mut stopped)).await;
     };
     tokio::select! {
         biased;
@@ -317,13 +329,13 @@ where
     }
 }
 
-async fn cut_off(stopped: &mut watch::Receiver<Stop>) {
-    if stopped.wait_for(|stop| *stop == Stop::Now).await.is_err() {
+async fn wait_aborted(stopped: &mut watch::Receiver<Shutdown>) {
+    if stopped.wait_for(|stop| *stop == Shutdown::Immediate).await.is_err() {
         std::future::pending().await
     }
 }
 
 /// Also when the server was dropped.
-async fn until(stopped: &mut watch::Receiver<Stop>, reached: impl Fn(Stop) -> bool) {
-    let _ = stopped.wait_for(|stop| reached(*stop)).await;
+async fn wait_until(stopped: &mut watch::Receiver<Shutdown>, predicate: impl Fn(Shutdown) -> bool) {
+    let _ = stopped.wait_for(|stop| predicate(*stop)).await;
 }

@@ -1,34 +1,34 @@
 //! The port as its clients see it: the production calls on a real member (`app::tests`), and the production server on a real socket.
 
 mod access;
+mod bad_requests;
+mod batches;
 mod bodies;
 mod caches;
-mod changes;
 mod conditions;
 mod docs;
 mod encodings;
 mod expiry;
+mod export;
 mod failures;
 mod feeds;
+mod idempotency;
+mod import_rate;
 mod imports;
+mod isolation;
 mod limits;
 mod lists;
-mod many;
-mod neighbours;
-mod once;
-mod paced;
 mod protocol;
 mod ranges;
 mod rates;
 mod reads;
 mod records;
-mod refusals;
 mod representations;
 mod scans;
 mod server;
 mod shards;
 mod timestamps;
-mod transfer;
+mod updates;
 
 use std::sync::Arc;
 
@@ -41,21 +41,21 @@ use http_body_util::BodyExt;
 use kvfleet_api::{Code, Problem, tenant::TenantLimits, token::Claims};
 use serde_json::Value;
 
-use super::Port;
+use super::DataPort;
 use crate::{
-    app::tests::{LIMIT, Member},
+    app::tests::{TEST_TIMEOUT, TestMember},
     http::relay::Relay,
     state::Level,
-    telemetry::metrics::Requests,
+    telemetry::metrics::RequestMetrics,
 };
 
-pub(super) struct Answer {
+pub(super) struct TestResponse {
     pub(super) status: StatusCode,
     pub(super) headers: axum::http::HeaderMap,
     pub(super) body: Bytes,
 }
 
-impl Answer {
+impl TestResponse {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }
@@ -75,13 +75,13 @@ impl Answer {
         problem
     }
 
-    pub(super) fn refused(&self) -> (u16, Code) {
+    pub(super) fn error(&self) -> (u16, Code) {
         let problem = self.problem();
         (problem.status, problem.code)
     }
 
     /// The same, and the limit that was met.
-    pub(super) fn limited(&self) -> (u16, Code, Option<u64>) {
+    pub(super) fn limit_error(&self) -> (u16, Code, Option<u64>) {
         let problem = self.problem();
         (problem.status, problem.code, problem.limit)
     }
@@ -95,8 +95,8 @@ impl Answer {
 /// A caller of the tenant `acme`, unless it is said to be another's.
 #[derive(Clone)]
 pub(super) struct Client {
-    pub(super) member: Arc<Member>,
-    pub(super) port: Arc<Port>,
+    pub(super) member: Arc<TestMember>,
+    pub(super) port: Arc<DataPort>,
     pub(super) token: String,
     /// In its paths.
     tenant: &'static str,
@@ -104,21 +104,21 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) async fn new() -> Self {
-        Self::with(TenantLimits::default()).await
+        Self::with_limits(TenantLimits::default()).await
     }
 
-    pub(super) async fn with(limits: TenantLimits) -> Self {
-        Self::of(Member::start().await, limits).await
+    pub(super) async fn with_limits(limits: TenantLimits) -> Self {
+        Self::for_member(TestMember::start().await, limits).await
     }
 
     /// A caller of this member.
-    pub(super) async fn of(member: Member, limits: TenantLimits) -> Self {
+    pub(super) async fn for_member(member: TestMember, limits: TenantLimits) -> Self {
         let member = Arc::new(member);
         let acme = member.tenant("acme", 1, limits).await;
-        let port = Arc::new(Port {
+        let port = Arc::new(DataPort {
             app: member.app.clone(),
             auth: member.auth.clone(),
-            requests: Requests::default(),
+            metrics: RequestMetrics::default(),
             name: Some(HeaderValue::from_static("m0")),
             spans: None,
             relay: Relay::new(0, None, 0),
@@ -132,36 +132,39 @@ impl Client {
     }
 
     /// A caller of a member that supports everything.
-    pub(super) async fn levelled() -> Self {
-        Self::levelled_with(TenantLimits::default()).await
+    pub(super) async fn upgraded() -> Self {
+        Self::upgraded_with(TenantLimits::default()).await
     }
 
-    pub(super) async fn levelled_with(limits: TenantLimits) -> Self {
-        let client = Self::with(limits).await;
+    pub(super) async fn upgraded_with(limits: TenantLimits) -> Self {
+        let client = Self::with_limits(limits).await;
         let raised = async {
-            while client.member.app.latest().level() < Level::NEWEST {
+            while client.member.app.latest_view().level() < Level::NEWEST {
                 tokio::time::sleep(std::time::Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(LIMIT, raised).await.unwrap();
+        tokio::time::timeout(TEST_TIMEOUT, raised).await.unwrap();
         client
     }
 
     /// A caller of a second tenant, `other`.
-    pub(super) async fn other(&self) -> Self {
+    pub(super) async fn other_tenant(&self) -> Self {
         let status = self.member.tenant("other", 1, TenantLimits::default()).await;
         let token = self.member.token(&status);
-        Client { token, ..self.at("other") }
+        Client {
+            token,
+            ..self.at_tenant("other")
+        }
     }
 
     /// The same caller with this tenant in its paths.
-    pub(super) fn at(&self, tenant: &'static str) -> Self {
+    pub(super) fn at_tenant(&self, tenant: &'static str) -> Self {
         Client { tenant, ..self.clone() }
     }
 
     /// The same caller with a token that claims something else than is in force now.
-    pub(super) fn claiming(&self, change: impl FnOnce(&mut Claims)) -> Self {
-        let status = self.member.app.latest().tenant_status(self.tenant).unwrap();
+    pub(super) fn with_claims(&self, change: impl FnOnce(&mut Claims)) -> Self {
+        let status = self.member.app.latest_view().tenant_status(self.tenant).unwrap();
         let mut claims = self.member.claims(&status);
         change(&mut claims);
         let token = self.member.signer.token(&claims);
@@ -169,9 +172,9 @@ impl Client {
     }
 
     /// Any request.
-    pub(super) async fn send(&self, request: Request<Body>) -> Answer {
-        let (head, body) = Arc::clone(&self.port).answer(request).await.into_parts();
-        Answer {
+    pub(super) async fn send(&self, request: Request<Body>) -> TestResponse {
+        let (head, body) = Arc::clone(&self.port).handle(request).await.into_parts();
+        TestResponse {
             status: head.status,
             headers: head.headers,
             body: body.collect().await.unwrap().to_bytes(),
@@ -180,10 +183,10 @@ impl Client {
 
     /// A request with its token; the path lies below its tenant's unless it begins with a slash.
     pub(super) fn request(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Request<Body> {
-        let tenants_own = format!("/api/v1/tenants/{}/{path}", self.tenant);
+        let tenant_path = format!("/api/v1/tenants/{}/{path}", self.tenant);
         let mut request = Request::builder()
             .method(method)
-            .uri(if path.starts_with('/') { path } else { &tenants_own })
+            .uri(if path.starts_with('/') { path } else { &tenant_path })
             .header(header::AUTHORIZATION, format!("Bearer {}", self.token));
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -191,44 +194,44 @@ impl Client {
         request.body(body.into()).unwrap()
     }
 
-    pub(super) async fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Answer {
+    pub(super) async fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> TestResponse {
         self.send(self.request(method, path, headers, body)).await
     }
 
     /// A request without headers and body: `GET keys/a`.
-    pub(super) async fn ask(&self, request: &str) -> Answer {
+    pub(super) async fn run(&self, request: &str) -> TestResponse {
         let (method, path) = request.split_once(' ').unwrap();
         self.call(method, path, &[], "").await
     }
 
     /// A POST of JSON.
-    pub(super) async fn post(&self, path: &str, body: Value) -> Answer {
+    pub(super) async fn post(&self, path: &str, body: Value) -> TestResponse {
         self.call("POST", path, &[("content-type", "application/json")], body.to_string())
             .await
     }
 
-    pub(super) async fn put(&self, key: &str, value: &'static str) -> Answer {
+    pub(super) async fn put(&self, key: &str, value: &'static str) -> TestResponse {
         self.call("PUT", &format!("keys/{key}"), &[], value).await
     }
 
-    pub(super) async fn get(&self, key: &str) -> Answer {
-        self.ask(&format!("GET keys/{key}")).await
+    pub(super) async fn get(&self, key: &str) -> TestResponse {
+        self.run(&format!("GET keys/{key}")).await
     }
 
     /// Waits until this record has expired.
-    pub(super) async fn expired(&self, key: &str) {
+    pub(super) async fn wait_expired(&self, key: &str) {
         let expired = async {
             while self.get(key).await.status != 404 {
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(LIMIT, expired).await.unwrap();
+        tokio::time::timeout(TEST_TIMEOUT, expired).await.unwrap();
     }
 
     /// Bytes and keys in use.
-    pub(super) async fn used(&self) -> (u64, u64) {
-        let usage = self.ask("GET usage").await.json();
-        let figure = |path| usage.pointer(path).unwrap().as_u64().unwrap();
-        (figure("/storage/used"), figure("/keys/used"))
+    pub(super) async fn usage(&self) -> (u64, u64) {
+        let usage = self.run("GET usage").await.json();
+        let field = |path| usage.pointer(path).unwrap().as_u64().unwrap();
+        (field("/storage/used"), field("/keys/used"))
     }
 }

@@ -3,21 +3,21 @@
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 /// `2026-11-21T12:00:00.5Z`. A moment that no calendar has (after the year 9999) is given as its number.
-pub(super) fn to_text(unix_ms: u64) -> String {
-    let moment = OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000).ok();
-    moment
-        .and_then(|moment| moment.format(&Rfc3339).ok())
+pub(super) fn format(unix_ms: u64) -> String {
+    let datetime = OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000).ok();
+    datetime
+        .and_then(|datetime| datetime.format(&Rfc3339).ok())
         .unwrap_or_else(|| unix_ms.to_string())
 }
 
 /// A moment in RFC 3339, or as Unix milliseconds. Parts of a millisecond are dropped; before 1970 is 0, which is as past as any.
-pub(super) fn from_text(text: &str) -> Option<u64> {
+pub(super) fn parse(text: &str) -> Option<u64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }
-    let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
-    let moment = parse(text).or_else(|| parse(&to_rfc3339(text)?))?;
-    Some(u64::try_from(moment.unix_timestamp_nanos() / 1_000_000).unwrap_or(0))
+    let parse_rfc3339 = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
+    let datetime = parse_rfc3339(text).or_else(|| parse_rfc3339(&to_rfc3339(text)?))?;
+    Some(u64::try_from(datetime.unix_timestamp_nanos() / 1_000_000).unwrap_or(0))
 }
 
 /// Rewrites the variants that `date`, databases and languages print: no seconds, a decimal comma, a space before the zone, `UTC`, `+0100`
@@ -48,19 +48,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_goes_there_and_back() {
+    fn time_round_trips() {
         for (unix_ms, text) in [
             (0, "1970-01-01T00:00:00Z"),
             (1_795_262_400_000, "2026-11-21T12:00:00Z"),
             (1_795_262_400_250, "2026-11-21T12:00:00.25Z"),
             (951_827_696_789, "2000-02-29T12:34:56.789Z"),
         ] {
-            assert_eq!(to_text(unix_ms), text);
-            assert_eq!(from_text(text), Some(unix_ms));
+            assert_eq!(format(unix_ms), text);
+            assert_eq!(parse(text), Some(unix_ms));
         }
-        assert_eq!(from_text("2026-11-21T14:00:00+02:00"), Some(1_795_262_400_000));
-        assert_eq!(from_text("1795262400000"), Some(1_795_262_400_000));
-        assert_eq!(from_text("1960-01-01T00:00:00Z"), Some(0));
+        assert_eq!(parse("2026-11-21T14:00:00+02:00"), Some(1_795_262_400_000));
+        assert_eq!(parse("1795262400000"), Some(1_795_262_400_000));
+        assert_eq!(parse("1960-01-01T00:00:00Z"), Some(0));
         for bad in [
             "",
             "tomorrow",
@@ -71,13 +71,13 @@ mod tests {
             "1.5",
             "99999999999999999999",
         ] {
-            assert_eq!(from_text(bad), None, "{bad}");
+            assert_eq!(parse(bad), None, "{bad}");
         }
-        assert_eq!(to_text(u64::MAX), u64::MAX.to_string());
+        assert_eq!(format(u64::MAX), u64::MAX.to_string());
     }
 
     #[test]
-    fn common_variants_of_rfc_3339_name_the_same_time() {
+    fn common_variants_of_rfc_3339_are_accepted() {
         for text in [
             "2026-11-21T13:00:00 01:00",
             "2026-11-21 13:00:00+01:00",
@@ -94,7 +94,7 @@ mod tests {
             "2026-11-21t12:00:00z",
             "2026-11-21 12:00:00 UTC",
         ] {
-            assert_eq!(from_text(text), Some(1_795_262_400_000), "{text}");
+            assert_eq!(parse(text), Some(1_795_262_400_000), "{text}");
         }
         for text in [
             "2026-11-21 12:00",
@@ -106,7 +106,7 @@ mod tests {
             "2026-11-21T12:00:00+25:00",
             "2026-11-21T12:00:00 ü",
         ] {
-            assert_eq!(from_text(text), None, "{text}");
+            assert_eq!(parse(text), None, "{text}");
         }
     }
 }

@@ -10,24 +10,24 @@ use crate::{admin, net::tls::TlsDirectory};
 
 /// The port is served until this is dropped.
 pub(super) struct AdminPort {
-    open: oneshot::Sender<()>,
-    serving: JoinHandle<()>,
+    shutdown: oneshot::Sender<()>,
+    task: JoinHandle<()>,
 }
 
 /// Serves from here on.
 pub(super) fn open(port: &Port, tls: TlsDirectory, router: Router) -> Result<AdminPort, PortError> {
-    let (open, closed) = oneshot::channel::<()>();
-    let serving = tokio::spawn(admin::serve(port.listen()?, Arc::clone(&port.roster), tls, router, async {
+    let (shutdown, closed) = oneshot::channel::<()>();
+    let task = tokio::spawn(admin::serve(port.listen()?, Arc::clone(&port.limiter), tls, router, async {
         // Nothing is ever sent: the sender goes.
         let _ = closed.await;
     }));
-    Ok(AdminPort { open, serving })
+    Ok(AdminPort { shutdown, task })
 }
 
 impl AdminPort {
     /// Takes no more calls; resolves when those under way are answered.
     pub(super) fn close(self) -> JoinHandle<()> {
-        drop(self.open);
-        self.serving
+        drop(self.shutdown);
+        self.task
     }
 }

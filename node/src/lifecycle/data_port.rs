@@ -11,12 +11,12 @@ use crate::{
     auth::Authenticator,
     changefeed::Feeds,
     http::{
-        self, Port, Server,
+        self, DataPort, Server,
         relay::{self, Relay},
     },
     net::tls::TlsDirectory,
     raft::Group,
-    runtime::descriptors::Shares,
+    runtime::descriptors::FdBudget,
     state::Views,
 };
 
@@ -30,23 +30,23 @@ pub(super) fn open(
     views: Views,
     feeds: Feeds,
 ) -> Result<(Server, Arc<Relay>), LifecycleError> {
-    let _entered = process.tenants.enter();
-    let (listener, roster) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.roster));
+    let _entered = process.tenant_runtime.enter();
+    let (listener, limiter) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.limiter));
     let auth = Authenticator::open(token_keys, cluster)?;
     let keys = auth.clone();
-    group.admit_by(Box::new(move |token| keys.join_grant(token)));
+    group.set_token_verifier(Box::new(move |token| keys.verify_join_token(token)));
     let (shard, peer) = (process.config.shard, process.config.addresses.peer.as_ref());
-    let addresses = peer.and_then(|peer| relay::beside(&peer.advertise, shard, process.ports.data.local.port()));
+    let addresses = peer.and_then(|peer| relay::derive_addresses(&peer.advertise, shard, process.ports.data.local.port()));
     let tls = addresses.is_some().then_some(tls);
-    let relay = Relay::new(shard, addresses.zip(tls.clone()), Shares::now().relay);
-    let port = Arc::new(Port {
+    let relay = Relay::new(shard, addresses.zip(tls.clone()), FdBudget::current().relay);
+    let port = Arc::new(DataPort {
         app: App::new(group, views, feeds),
         auth,
         relay: Arc::clone(&relay),
-        requests: process.requests.clone(),
+        metrics: process.requests.clone(),
         name: HeaderValue::try_from(&process.config.name).ok(),
         spans: process.spans.clone(),
     });
-    let answer = move |request| Arc::clone(&port).answer(request);
-    Ok((http::serve_with_members(listener, roster, tls, answer), relay))
+    let handler = move |request| Arc::clone(&port).handle(request);
+    Ok((http::serve_with_members(listener, limiter, tls, handler), relay))
 }

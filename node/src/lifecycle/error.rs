@@ -30,7 +30,7 @@ pub enum LifecycleError {
     DataDir(#[from] DataDirError),
     /// There is no temporary directory to be had.
     #[error("cannot make a temporary data directory; name one with --data-dir")]
-    Temporary(#[source] std::io::Error),
+    TempDir(#[source] std::io::Error),
     /// The certificates of a member alone cannot be made.
     #[error(transparent)]
     Certificates(#[from] CertificatesError),
@@ -84,8 +84,8 @@ pub enum LifecycleError {
 
 impl LifecycleError {
     /// A thread that would have watched this was refused.
-    pub(super) fn no_thread(watched: &str) -> impl FnOnce(std::io::Error) -> LifecycleError {
-        move |error| LifecycleError::Failed(format!("the system gives no thread to watch {watched}: {error}"))
+    pub(super) fn spawn_failed(subject: &str) -> impl FnOnce(std::io::Error) -> LifecycleError {
+        move |error| LifecycleError::Failed(format!("the system gives no thread to watch {subject}: {error}"))
     }
 
     /// Whether the member cannot vouch for its own data. Everything else (another member's data, a newer format, a disk that does not
@@ -95,7 +95,7 @@ impl LifecycleError {
             LifecycleError::DataDir(error) => error.is_damage(),
             LifecycleError::Log(error) => matches!(error, OpenError::Damaged { .. }),
             LifecycleError::Store(error) => error.is_damage(),
-            LifecycleError::StorePanic(_) | LifecycleError::Incomplete(_) | LifecycleError::Raft(StartError::Behind { .. }) => true,
+            LifecycleError::StorePanic(_) | LifecycleError::Incomplete(_) | LifecycleError::Raft(StartError::StateBehindLog { .. }) => true,
             LifecycleError::Superseded(_) => true,
             _ => false,
         }

@@ -12,11 +12,11 @@ use crate::http;
 /// Serves this router until the process ends.
 pub(super) fn serve(port: &Port, router: Router) -> Result<(), PortError> {
     let service = TowerToHyperService::new(router);
-    let server = http::serve(port.listen()?, Arc::clone(&port.roster), move |request| {
-        let answer = service.call(request);
+    let server = http::serve(port.listen()?, Arc::clone(&port.limiter), move |request| {
+        let response = service.call(request);
         async move {
-            let Ok(answer): Result<Response, _> = answer.await;
-            answer
+            let Ok(response): Result<Response, _> = response.await;
+            response
         }
     });
     tokio::spawn(async move {

@@ -7,8 +7,8 @@ use tokio::net::TcpListener;
 
 use crate::{
     config::Addresses,
-    net::connections::{self, Roster},
-    runtime::descriptors::Shares,
+    net::connections::{self, ConnectionLimiter},
+    runtime::descriptors::FdBudget,
 };
 
 /// A port that cannot be listened on.
@@ -38,7 +38,7 @@ pub(super) struct Port {
     /// Where it listens.
     pub(super) local: SocketAddr,
     /// Its connections, whatever serves them.
-    pub(super) roster: Arc<Roster>,
+    pub(super) limiter: Arc<ConnectionLimiter>,
 }
 
 impl Port {
@@ -53,25 +53,43 @@ impl Port {
 }
 
 impl Ports {
-    pub(super) async fn bind(addresses: &Addresses, shares: Shares) -> Result<Ports, PortError> {
+    pub(super) async fn bind(addresses: &Addresses, budget: FdBudget) -> Result<Ports, PortError> {
         let movable = &addresses.movable;
         // Health first: it is asked when nothing else answers.
         Ok(Ports {
-            health: bind("healthListen", &addresses.health, movable, Roster::new("health", shares.other)).await?,
-            data: bind("listen", &addresses.data, movable, Roster::new("data", shares.data)).await?,
-            metrics: bind("metricsListen", &addresses.metrics, movable, Roster::new("metrics", shares.other)).await?,
-            admin: bind("adminListen", &addresses.admin, movable, Roster::new("admin", shares.other)).await?,
+            health: bind(
+                "healthListen",
+                &addresses.health,
+                movable,
+                ConnectionLimiter::new("health", budget.other),
+            )
+            .await?,
+            data: bind("listen", &addresses.data, movable, ConnectionLimiter::new("data", budget.data)).await?,
+            metrics: bind(
+                "metricsListen",
+                &addresses.metrics,
+                movable,
+                ConnectionLimiter::new("metrics", budget.other),
+            )
+            .await?,
+            admin: bind(
+                "adminListen",
+                &addresses.admin,
+                movable,
+                ConnectionLimiter::new("admin", budget.other),
+            )
+            .await?,
         })
     }
 
     /// The connections of each.
-    pub(super) fn rosters(&self) -> Vec<Arc<Roster>> {
+    pub(super) fn limiters(&self) -> Vec<Arc<ConnectionLimiter>> {
         let ports = [&self.data, &self.health, &self.metrics, &self.admin];
-        ports.map(|port| Arc::clone(&port.roster)).into()
+        ports.map(|port| Arc::clone(&port.limiter)).into()
     }
 }
 
-async fn bind(field: &'static str, address: &str, movable: &[&'static str], roster: Arc<Roster>) -> Result<Port, PortError> {
+async fn bind(field: &'static str, address: &str, movable: &[&'static str], limiter: Arc<ConnectionLimiter>) -> Result<Port, PortError> {
     let fail = |source| PortError {
         field,
         address: address.to_owned(),
@@ -87,12 +105,12 @@ async fn bind(field: &'static str, address: &str, movable: &[&'static str], rost
         Err(error) => return Err(fail(error)),
     };
     let local = listener.local_addr().map_err(fail)?;
-    connections::prepare(&listener).map_err(fail)?;
+    connections::configure_listener(&listener).map_err(fail)?;
     let socket = listener.into_std().map_err(fail)?;
     Ok(Port {
         field,
         socket,
         local,
-        roster,
+        limiter,
     })
 }

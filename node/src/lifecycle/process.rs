@@ -14,8 +14,8 @@ use crate::{
     runtime::descriptors,
     telemetry::{
         health::{self, Health},
-        metrics::{self, MemberFigures, MetricSources, Requests},
-        otlp::{self, Spans},
+        metrics::{self, MemberMetrics, MetricSources, RequestMetrics},
+        otlp::{self, SpanSender},
     },
 };
 
@@ -23,30 +23,30 @@ use crate::{
 pub(super) struct Process {
     pub(super) config: Config,
     pub(super) health: Health,
-    pub(super) figures: MemberFigures,
-    pub(super) requests: Requests,
+    pub(super) member_metrics: MemberMetrics,
+    pub(super) requests: RequestMetrics,
     pub(super) registry: Arc<Registry>,
     /// To the collector, if there is one.
-    pub(super) spans: Option<Spans>,
+    pub(super) spans: Option<SpanSender>,
     /// Where the data port is served.
-    pub(super) tenants: Handle,
+    pub(super) tenant_runtime: Handle,
     pub(super) ports: Ports,
 }
 
 impl Process {
-    pub(super) async fn start(config: Config, tenants: Handle) -> Result<Process, LifecycleError> {
-        let shares = descriptors::raise()?;
-        let ports = Ports::bind(&config.addresses, shares).await?;
-        let (health, figures, mut requests) = (Health::default(), MemberFigures::default(), Requests::default());
-        let registry = Arc::new(metrics::registry(&requests, ports.rosters(), &figures));
+    pub(super) async fn start(config: Config, tenant_runtime: Handle) -> Result<Process, LifecycleError> {
+        let budget = descriptors::raise_limit()?;
+        let ports = Ports::bind(&config.addresses, budget).await?;
+        let (health, member_metrics, mut requests) = (Health::default(), MemberMetrics::default(), RequestMetrics::default());
+        let registry = Arc::new(metrics::registry(&requests, ports.limiters(), &member_metrics));
         plain_ports::serve(&ports.health, health::router(health.clone()))?;
         plain_ports::serve(&ports.metrics, metrics::router(Arc::clone(&registry)))?;
         let spans = config.otlp.as_ref().and_then(|collector| {
             let sources = MetricSources {
-                ports: ports.rosters(),
-                member: figures.clone(),
+                ports: ports.limiters(),
+                member: member_metrics.clone(),
             };
-            otlp::start(&tenants, collector, &config.name, &mut requests, sources)
+            otlp::start(&tenant_runtime, collector, &config.name, &mut requests, sources)
                 .inspect_err(|error| tracing::warn!(%error, "cannot export telemetry: remove the OTEL_EXPORTER_OTLP_* variables"))
                 .ok()
         });
@@ -54,10 +54,10 @@ impl Process {
             spans,
             config,
             health,
-            figures,
+            member_metrics,
             requests,
             registry,
-            tenants,
+            tenant_runtime,
             ports,
         })
     }
@@ -74,7 +74,7 @@ impl Process {
         };
         match &self.config.addresses.peer {
             Some(peer) => Transport::start(settings, &peer.listen, tls.clone()).await,
-            None => Ok(Transport::alone(settings)),
+            None => Ok(Transport::standalone(settings)),
         }
     }
 }

@@ -14,37 +14,37 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{
     admin_port,
+    disk_usage::DiskUsage,
     error::{LifecycleError, with_sources},
-    figures,
+    metrics,
     process::Process,
     signals::Signals,
-    used::Used,
 };
 use crate::{
     admin,
     config::Mode,
-    data_dir::{self, Cause, DataDir, Lock, Successor},
+    data_dir::{self, AsideReason, DataDir, DirLock, Successor},
     http,
     net::tls::TlsDirectory,
-    peer::{Refusal, Reply, Request, Service, Transport},
+    peer::{PeerRefusal, PeerRequest, PeerService, Responder, Transport},
     protocol::problem::Failure,
-    raft::{self, ReleaseAnswer, ReleaseRequest},
+    raft::{self, ReleaseRequest, ReleaseResponse},
     standalone::discovery,
 };
 
 /// Between two questions to the leader.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an answer to the operator may take to be sent once the member is released.
-const LINGER: Duration = Duration::from_secs(2);
+const ADMIN_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member that must not take part.
 pub(super) struct Quarantined {
     reason: String,
-    lock: Lock,
+    lock: DirLock,
 }
 
 impl Quarantined {
-    pub(super) fn new(error: &LifecycleError, lock: Lock) -> Self {
+    pub(super) fn new(error: &LifecycleError, lock: DirLock) -> Self {
         Quarantined {
             reason: with_sources(error),
             lock,
@@ -53,65 +53,65 @@ impl Quarantined {
 }
 
 /// How the state was left.
-pub(super) enum Left {
+pub(super) enum Exit {
     /// The data has been put aside: the directory is a new member's.
     Released,
     /// The process was asked to end.
-    Asked,
+    Shutdown,
 }
 
 /// Until the member is released or the process is asked to end.
-pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &Signals) -> Result<Left, LifecycleError> {
+pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &Signals) -> Result<Exit, LifecycleError> {
     let Quarantined { reason, lock } = quarantined;
     tracing::error!(
         reason,
         directory = %lock.directory().display(),
         "the member cannot vouch for its data and takes no part in its group; it can only be replaced"
     );
-    let place = Place::of(process, &lock).await?;
-    process.health.quarantined(&reason);
+    let context = PeerContext::new(process, &lock).await?;
+    process.health.set_quarantined(&reason);
     let directory = lock.directory().to_owned();
-    let used = Used::watch(directory.clone()).map_err(LifecycleError::no_thread("the disk"))?;
-    figures::show_quarantined(&process.figures, used);
+    let usage = DiskUsage::start(directory.clone()).map_err(LifecycleError::spawn_failed("the disk"))?;
+    metrics::register_quarantined(&process.member_metrics, usage);
 
-    let (asked, mut requests) = mpsc::channel(1);
-    let view = admin::Quarantined {
-        cluster: place.cluster,
+    let (release_sender, mut requests) = mpsc::channel(1);
+    let view = admin::QuarantineContext {
+        cluster: context.cluster,
         shard: process.config.shard,
-        member: place.member,
-        tls: place.tls.clone(),
+        member: context.member,
+        tls: context.tls.clone(),
         name: process.config.name.as_str().into(),
         supported_levels: process.config.levels.range(),
         reason: reason.as_str().into(),
         data_dir: Arc::new(directory),
         registry: Arc::clone(&process.registry),
-        release: asked,
+        release: release_sender,
     };
-    let admin_port = admin_port::open(&process.ports.admin, place.tls.clone(), admin::quarantined_router(view))?;
-    let refusal: Arc<str> = format!("this member is quarantined: {reason}; ask another member").into();
+    let admin_port = admin_port::open(&process.ports.admin, context.tls.clone(), admin::quarantined_router(view))?;
+    let detail: Arc<str> = format!("this member is quarantined: {reason}; ask another member").into();
     let data = &process.ports.data;
     let data_port = {
-        let _entered = process.tenants.enter();
-        http::serve(data.listen()?, Arc::clone(&data.roster), move |_| refuse(Arc::clone(&refusal)))
+        let _entered = process.tenant_runtime.enter();
+        http::serve(data.listen()?, Arc::clone(&data.limiter), move |_| reject(Arc::clone(&detail)))
     };
 
-    let left = tokio::select! {
-        () = signals.end() => Left::Asked,
-        released = release(&place, process, &lock, &mut requests) => {
+    let exit = tokio::select! {
+        () = signals.shutdown_requested() => Exit::Shutdown,
+        released = release(&context, process, &lock, &mut requests) => {
             released?;
-            Left::Released
+            Exit::Released
         }
     };
     let admin_port_closed = admin_port.close();
     data_port.close_connections();
-    place.transport.closed().await;
+    context.transport.close_and_wait().await;
     // The caller that asked for the release must have the answer.
-    let _ = tokio::time::timeout(LINGER, admin_port_closed).await;
-    Ok(left)
+    let _ = tokio::time::timeout(ADMIN_CLOSE_TIMEOUT, admin_port_closed).await;
+    Ok(exit)
 }
 
 /// Who the member is to others, as far as that is known.
-struct Place {
+struct PeerContext {
     cluster: ClusterId,
     /// Its id; none when its identity cannot be read.
     member: Option<u64>,
@@ -120,8 +120,8 @@ struct Place {
     transport: Transport,
 }
 
-impl Place {
-    async fn of(process: &Process, lock: &Lock) -> Result<Place, LifecycleError> {
+impl PeerContext {
+    async fn new(process: &Process, lock: &DirLock) -> Result<PeerContext, LifecycleError> {
         let config = &process.config;
         let Mode::Cluster {
             cluster_id,
@@ -134,13 +134,13 @@ impl Place {
         };
         let directory = lock.directory().to_owned();
         let (cluster, shard) = (*cluster_id, config.shard);
-        let identity = tokio::task::spawn_blocking(move || DataDir::last_identity_of(&directory, cluster, shard)).await??;
+        let identity = tokio::task::spawn_blocking(move || DataDir::try_identity_for(&directory, cluster, shard)).await??;
         let member = identity.map(|identity| identity.member);
         let tls = TlsDirectory::open(tls_dir, *cluster_id).map_err(LifecycleError::Tls)?;
         // 0 is no member: it can ask, and no frame is for it.
         let transport = process.transport(cluster, member.unwrap_or(0), &tls).await?;
-        transport.set_service(Some(Arc::new(Refusing)));
-        Ok(Place {
+        transport.set_service(Some(Arc::new(QuarantinedService)));
+        Ok(PeerContext {
             cluster: *cluster_id,
             member,
             self_replace: *self_replace,
@@ -152,36 +152,36 @@ impl Place {
 
 /// Asks the leader, again and again or when the operator says so, and puts the data aside once it may.
 async fn release(
-    place: &Place,
+    context: &PeerContext,
     process: &Process,
-    lock: &Lock,
+    lock: &DirLock,
     requests: &mut mpsc::Receiver<admin::ReleaseReply>,
 ) -> Result<(), LifecycleError> {
-    let mut told = None;
-    let mut next = Instant::now();
+    let mut last_problem = None;
+    let mut next_attempt = Instant::now();
     loop {
         let reply = tokio::select! {
             Some(reply) = requests.recv() => Some(reply),
-            () = tokio::time::sleep_until(next), if place.self_replace => None,
+            () = tokio::time::sleep_until(next_attempt), if context.self_replace => None,
         };
-        let replaces = match ask(place, process, lock).await {
+        let replaces = match request_release(context, process, lock).await {
             Ok(replaces) => replaces,
             Err(problem) => {
-                if told.as_ref() != Some(&problem) {
+                if last_problem.as_ref() != Some(&problem) {
                     tracing::warn!(problem, "the member is not released");
                 }
                 if let Some(reply) = reply {
                     // The caller may have gone.
                     let _ = reply.send(Err(problem.clone()));
                 }
-                told = Some(problem);
-                next = Instant::now() + PAUSE;
+                last_problem = Some(problem);
+                next_attempt = Instant::now() + RETRY_INTERVAL;
                 continue;
             }
         };
-        let (held, cluster, shard) = (lock.clone(), place.cluster, process.config.shard);
+        let (owned_lock, cluster, shard) = (lock.clone(), context.cluster, process.config.shard);
         let successor = Successor { cluster, shard, replaces };
-        let identity = tokio::task::spawn_blocking(move || data_dir::put_aside(&held, Cause::Damaged, successor)).await??;
+        let identity = tokio::task::spawn_blocking(move || data_dir::move_aside(&owned_lock, AsideReason::Damaged, successor)).await??;
         tracing::warn!(
             member = identity.member,
             replaces,
@@ -195,35 +195,37 @@ async fn release(
 }
 
 /// The member to replace, if the leader allows it; none if this one has left the group already.
-async fn ask(place: &Place, process: &Process, lock: &Lock) -> Result<Option<u64>, String> {
+async fn request_release(context: &PeerContext, process: &Process, lock: &DirLock) -> Result<Option<u64>, String> {
     let addresses = discovery::peers(&process.config, lock.directory()).await;
     let request = ReleaseRequest {
-        old: place.member,
+        old: context.member,
         name: process.config.name.clone(),
-        only_ask: false,
+        check_only: false,
     };
-    let answer = raft::release(&place.transport, &addresses, &request, process.config.raft.election_timeout).await;
-    match answer {
-        Ok(ReleaseAnswer::Granted { replaces }) => Ok(Some(replaces)),
-        Ok(ReleaseAnswer::Left) => Ok(None),
-        Ok(ReleaseAnswer::Refused(reason)) => Err(reason),
-        Ok(ReleaseAnswer::Member | ReleaseAnswer::Elsewhere(_)) => Err("the leader does not take this member for a lost one".to_owned()),
+    let response = raft::release(&context.transport, &addresses, &request, process.config.raft.election_timeout).await;
+    match response {
+        Ok(ReleaseResponse::Granted { replaces }) => Ok(Some(replaces)),
+        Ok(ReleaseResponse::NotMember) => Ok(None),
+        Ok(ReleaseResponse::Refused(reason)) => Err(reason),
+        Ok(ReleaseResponse::StillMember | ReleaseResponse::NotLeader(_)) => {
+            Err("the leader does not take this member for a lost one".to_owned())
+        }
         Err(error) => Err(error.to_string()),
     }
 }
 
 /// The peer port of a member that takes no part.
-struct Refusing;
+struct QuarantinedService;
 
-impl Service for Refusing {
-    fn serve(&self, _request: Request, reply: Reply) {
-        reply.refuse(Refusal::Quarantined);
+impl PeerService for QuarantinedService {
+    fn serve(&self, _request: PeerRequest, reply: Responder) {
+        reply.refuse(PeerRefusal::Quarantined);
     }
 
-    fn appends(&self, mut requests: mpsc::Receiver<(Request, Reply)>) {
+    fn serve_appends(&self, mut requests: mpsc::Receiver<(PeerRequest, Responder)>) {
         tokio::spawn(async move {
             while let Some((_, reply)) = requests.recv().await {
-                reply.refuse(Refusal::Quarantined);
+                reply.refuse(PeerRefusal::Quarantined);
             }
         });
     }
@@ -235,7 +237,7 @@ impl Service for Refusing {
 }
 
 /// The data port: another member answers.
-async fn refuse(detail: Arc<str>) -> Response {
+async fn reject(detail: Arc<str>) -> Response {
     let failure = Failure::new(Code::Quarantined, &*detail).outcome(Outcome::NotApplied);
     failure.into_response()
 }

@@ -8,15 +8,20 @@ use tokio::task::block_in_place;
 
 use super::error::LifecycleError;
 use crate::{
-    data_dir::{DataDir, RebuildOrder, known_members},
+    data_dir::{DataDir, PendingRebuild, load_members},
     log::{LogId, Wal},
     raft,
     state::Views,
 };
 
 /// Carries out the order in the data directory, if there is one.
-pub(super) async fn carry_out(data_dir: &DataDir, log: &Wal, views: &Views, itself: &MemberAddress) -> Result<(), LifecycleError> {
-    let Some(order) = block_in_place(|| RebuildOrder::read(data_dir.path()))? else {
+pub(super) async fn apply_pending(
+    data_dir: &DataDir,
+    log: &Wal,
+    views: &Views,
+    self_address: &MemberAddress,
+) -> Result<(), LifecycleError> {
+    let Some(pending) = block_in_place(|| PendingRebuild::read(data_dir.path()))? else {
         return Ok(());
     };
     let applied = views.latest().applied().map(|applied| LogId {
@@ -25,20 +30,23 @@ pub(super) async fn carry_out(data_dir: &DataDir, log: &Wal, views: &Views, itse
         index: applied.index,
     });
     // The address at which the group reached it is known to work; the advertised one may be a default that was never used.
-    let known = block_in_place(|| known_members(data_dir.path()));
-    let peer = known
+    let members = block_in_place(|| load_members(data_dir.path()));
+    let peer = members
         .iter()
-        .find(|member| member.name == itself.name)
-        .unwrap_or(itself)
+        .find(|member| member.name == self_address.name)
+        .unwrap_or(self_address)
         .peer
         .clone();
-    let itself = &MemberAddress { peer, ..itself.clone() };
-    let forced = raft::force_single_voter(log, applied, itself, order.term).await;
+    let self_address = &MemberAddress {
+        peer,
+        ..self_address.clone()
+    };
+    let forced = raft::force_single_voter(log, applied, self_address, pending.term).await;
     forced.map_err(|error| LifecycleError::Failed(format!("the rebuild cannot be written to the log: {error}")))?;
-    block_in_place(|| RebuildOrder::remove(data_dir.path()))?;
+    block_in_place(|| PendingRebuild::remove(data_dir.path()))?;
     tracing::warn!(
-        member = itself.id,
-        term = order.term,
+        member = self_address.id,
+        term = pending.term,
         "the group is rebuilt: this member is its only voter"
     );
     Ok(())

@@ -13,7 +13,7 @@ use tokio::{
 #[derive(Clone, Debug)]
 pub struct Signals {
     count: watch::Receiver<u32>,
-    patience: watch::Sender<Option<Duration>>,
+    grace_period: watch::Sender<Option<Duration>>,
 }
 
 impl Signals {
@@ -21,14 +21,14 @@ impl Signals {
     ///
     /// # Errors
     /// When the system refuses.
-    pub fn catch() -> std::io::Result<Signals> {
+    pub fn install() -> std::io::Result<Signals> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (mut terminate, mut interrupt) = {
             let _entered = runtime.enter();
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?)
         };
         let (sender, count) = watch::channel(0);
-        let (patience, allowed) = watch::channel(Some(Duration::ZERO));
+        let (grace_period, current_grace) = watch::channel(Some(Duration::ZERO));
         let listen = async move {
             loop {
                 let kind = tokio::select! {
@@ -36,9 +36,9 @@ impl Signals {
                     _ = interrupt.recv() => SignalKind::interrupt(),
                 };
                 sender.send_modify(|count| *count += 1);
-                let Some(patience) = *allowed.borrow() else { continue };
-                tokio::time::sleep(patience).await;
-                if allowed.borrow().is_some() {
+                let Some(grace_period) = *current_grace.borrow() else { continue };
+                tokio::time::sleep(grace_period).await;
+                if current_grace.borrow().is_some() {
                     // The code that shells give a process which this signal has killed.
                     std::process::exit(128 + kind.as_raw_value());
                 }
@@ -46,27 +46,27 @@ impl Signals {
         };
         let thread = std::thread::Builder::new().name("signals".to_owned());
         thread.spawn(move || runtime.block_on(listen))?;
-        Ok(Signals { count, patience })
+        Ok(Signals { count, grace_period })
     }
 
     /// From now on the process has so long after a signal to end by itself; with none, as long as it needs.
-    pub(super) fn allow(&self, patience: Option<Duration>) {
-        self.patience.send_replace(patience);
+    pub(super) fn set_grace_period(&self, grace_period: Option<Duration>) {
+        self.grace_period.send_replace(grace_period);
     }
 
     /// Resolves when the process has been asked to end.
-    pub async fn end(&self) {
-        self.at_least(1).await;
+    pub async fn shutdown_requested(&self) {
+        self.wait_for_count(1).await;
     }
 
     /// Resolves when it has been asked a second time: the caller does not want to wait.
-    pub async fn hurry(&self) {
-        self.at_least(2).await;
+    pub async fn second_signal(&self) {
+        self.wait_for_count(2).await;
     }
 
-    async fn at_least(&self, wanted: u32) {
+    async fn wait_for_count(&self, min: u32) {
         let mut count = self.count.clone();
-        if count.wait_for(|count| *count >= wanted).await.is_err() {
+        if count.wait_for(|count| *count >= min).await.is_err() {
             // The catching thread lives as long as the process.
             std::future::pending::<()>().await;
         }

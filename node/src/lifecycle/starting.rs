@@ -9,24 +9,24 @@ use tokio::{sync::Mutex, task::JoinSet};
 
 use super::{
     admin_port, data_port,
-    disk_watch::{DiskSpace, DiskWatch},
-    duties,
+    disk_monitor::{DiskMonitor, DiskSpace},
+    disk_usage::DiskUsage,
     error::LifecycleError,
-    figures,
-    joining::{self, Newcomer},
-    open::Open,
+    joining::{self, Joiner},
+    metrics,
+    open_member::OpenMember,
     process::Process,
+    provisioning,
     quarantined::Quarantined,
     rebuild, stores,
-    temporary::Temporary,
-    used::Used,
+    temp_dir::TempDataDir,
     write_back,
 };
 use crate::{
     admin,
-    config::{Data, Mode},
+    config::{DataLocation, Mode},
     data_dir::{self, DataDir},
-    migration::{self, Step},
+    migration::{self, MigrationStep},
     net::tls::TlsDirectory,
     raft::{Group, GroupSettings},
     storage::{self, Maintenance},
@@ -35,37 +35,39 @@ use crate::{
 
 /// How long a starting member waits for another process to let go of the data directory: more than the default grace of a pod that is
 /// deleted by force, whose successor starts while it still runs.
-const LOCK_PATIENCE: Duration = Duration::from_secs(75);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// What a start comes to.
-pub(super) enum Opened<'a> {
-    Open(Box<Open<'a>>),
+pub(super) enum StartOutcome<'a> {
+    Open(Box<OpenMember<'a>>),
     /// The data directory is this member's, and cannot be vouched for.
     Quarantined(Quarantined),
 }
 
 /// Opens everything, or finds that what is there must not take part.
-pub(super) async fn open(process: &Process) -> Result<Opened<'_>, LifecycleError> {
-    let (path, cluster, temporary) = match &process.config.mode {
+pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, LifecycleError> {
+    let (path, cluster, temp_dir) = match &process.config.mode {
         Mode::Cluster { data_dir, cluster_id, .. } => (data_dir.clone(), Some(*cluster_id), None),
-        Mode::Alone { data: Data::Kept(path) } => (path.clone(), None, None),
-        Mode::Alone {
-            data: data @ (Data::Temporary | Data::InMemory),
+        Mode::SingleNode {
+            data: DataLocation::Persistent(path),
+        } => (path.clone(), None, None),
+        Mode::SingleNode {
+            data: data @ (DataLocation::Temporary | DataLocation::InMemory),
         } => {
-            let made = if *data == Data::InMemory {
-                Temporary::in_memory()
+            let created = if *data == DataLocation::InMemory {
+                TempDataDir::in_memory()
             } else {
-                Temporary::create()
+                TempDataDir::create()
             };
-            let temporary = made.map_err(LifecycleError::Temporary)?;
-            (temporary.path().join("data"), None, Some(temporary))
+            let temp_dir = created.map_err(LifecycleError::TempDir)?;
+            (temp_dir.path().join("data"), None, Some(temp_dir))
         }
     };
-    let lock = data_dir::acquire(&path, LOCK_PATIENCE).await?;
-    match open_locked(process, lock.clone(), cluster, temporary).await {
-        Ok(open) => Ok(Opened::Open(Box::new(open))),
+    let lock = data_dir::acquire_lock(&path, LOCK_TIMEOUT).await?;
+    match open_locked(process, lock.clone(), cluster, temp_dir).await {
+        Ok(open) => Ok(StartOutcome::Open(Box::new(open))),
         // No other member could replace one that is alone: its user reads the message.
-        Err(error) if error.is_damage() && cluster.is_some() => Ok(Opened::Quarantined(Quarantined::new(&error, lock))),
+        Err(error) if error.is_damage() && cluster.is_some() => Ok(StartOutcome::Quarantined(Quarantined::new(&error, lock))),
         Err(error) => Err(error),
     }
 }
@@ -73,31 +75,31 @@ pub(super) async fn open(process: &Process) -> Result<Opened<'_>, LifecycleError
 /// The blocking task owns the directory, so the lock stays held if a signal cancels the start while the task still writes.
 async fn migrate(data_dir: DataDir, health: Health) -> Result<DataDir, LifecycleError> {
     let report = move |step| {
-        if step == Step::Started {
-            health.migrating();
+        if step == MigrationStep::Started {
+            health.set_migrating();
         }
     };
-    let task = move || migration::run(&data_dir, storage::space, report).map(|()| data_dir);
+    let task = move || migration::run(&data_dir, storage::fs_space, report).map(|()| data_dir);
     Ok(tokio::task::spawn_blocking(task).await??)
 }
 
 async fn open_locked(
     process: &Process,
-    lock: data_dir::Lock,
+    lock: data_dir::DirLock,
     cluster: Option<ClusterId>,
-    temporary: Option<Temporary>,
-) -> Result<Open<'_>, LifecycleError> {
+    temp_dir: Option<TempDataDir>,
+) -> Result<OpenMember<'_>, LifecycleError> {
     let Process { config, health, ports, .. } = process;
     let shard = config.shard;
     let data_dir = tokio::task::spawn_blocking(move || DataDir::open(lock, cluster, shard)).await??;
     let identity = data_dir.identity();
-    let (tls_dir, token_keys, duties) = duties::read(&config.mode, &data_dir)?;
+    let (tls_dir, token_keys, provisioning) = provisioning::load(&config.mode, &data_dir)?;
     let tls = TlsDirectory::open(&tls_dir, identity.cluster).map_err(LifecycleError::Tls)?;
     let data_dir = migrate(data_dir, health.clone()).await?;
     let stores = stores::open(&data_dir, config.levels.highest, cluster.is_some(), config.history).await?;
     let (log, views, feeds, flushes) = (stores.log, stores.views, stores.feeds, stores.flushes);
 
-    let itself = MemberAddress {
+    let self_address = MemberAddress {
         id: identity.member,
         name: config.name.clone(),
         peer: match &config.addresses.peer {
@@ -107,7 +109,7 @@ async fn open_locked(
         },
         voter: true,
     };
-    rebuild::carry_out(&data_dir, &log, &views, &itself).await?;
+    rebuild::apply_pending(&data_dir, &log, &views, &self_address).await?;
     rebuild::check_fence(&tls_dir, &data_dir, &log)?;
     let transport = process.transport(identity.cluster, identity.member, &tls).await?;
     let settings = GroupSettings {
@@ -115,7 +117,7 @@ async fn open_locked(
         shard,
         id: identity.member,
         name: config.name.clone(),
-        peer_advertise: itself.peer.clone(),
+        peer_advertise: self_address.peer.clone(),
         heartbeat_interval: config.raft.heartbeat_interval,
         election_timeout: config.raft.election_timeout,
         max_batch: config.raft.max_batch,
@@ -123,18 +125,18 @@ async fn open_locked(
     let group = match Group::start(settings, log.clone(), stores.machine, views.clone(), transport.clone()).await {
         Ok(group) => group,
         Err(error) => {
-            transport.closed().await;
+            transport.close_and_wait().await;
             return Err(error.into());
         }
     };
 
-    group.set_fenced(crate::data_dir::was_fenced(data_dir.path()));
-    let member = admin::Member {
+    group.set_fenced(crate::data_dir::load_fenced(data_dir.path()));
+    let member = admin::AdminContext {
         group: group.clone(),
         views: views.clone(),
         log,
         tls: tls.clone(),
-        rebuild_ordered: Arc::default(),
+        rebuild_requested: Arc::default(),
         identity,
         name: config.name.as_str().into(),
         data_dir: Arc::new(data_dir.path().to_owned()),
@@ -149,59 +151,59 @@ async fn open_locked(
         maintenance.clone(),
         transport.clone(),
     );
-    let used = Used::watch(data_dir.path().to_owned()).map_err(LifecycleError::no_thread("the disk"))?;
+    let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;
     let admin_port = admin_port::open(&ports.admin, tls.clone(), admin::router(member.clone()))?;
     let (data_port, relay) = data_port::open(process, identity.cluster, &token_keys, tls, group.clone(), views, feeds.clone())?;
-    figures::show(
-        &process.figures,
+    metrics::register(
+        &process.member_metrics,
         &member,
         transport.clone(),
         disk.clone(),
-        used,
+        usage,
         flushes.clone(),
         Arc::clone(&relay),
     );
-    let disk_watch = DiskWatch::start(disk, group.clone(), config.disk_timeout, data_port.cutter());
-    let disk_watch = disk_watch.map_err(LifecycleError::no_thread("the disk"))?;
-    let watched = group.clone();
-    let flush_watch = flushes.start(move || watched.stall().is_some_and(|stall| stall.since.as_secs() >= 1));
-    let flush_watch = flush_watch.map_err(LifecycleError::no_thread("the storage engine"))?;
-    let maintenance = maintenance.start().map_err(LifecycleError::no_thread("the storage engine"))?;
+    let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout, data_port.aborter());
+    let disk_monitor = disk_monitor.map_err(LifecycleError::spawn_failed("the disk"))?;
+    let monitored = group.clone();
+    let flush_monitor = flushes.start(move || monitored.stall().is_some_and(|stall| stall.duration.as_secs() >= 1));
+    let flush_monitor = flush_monitor.map_err(LifecycleError::spawn_failed("the storage engine"))?;
+    let maintenance = maintenance.start().map_err(LifecycleError::spawn_failed("the storage engine"))?;
 
-    health.started(move || flushes.check().and_then(|()| group.readiness()));
+    health.set_started(move || flushes.check().and_then(|()| group.readiness()));
     tracing::info!(
         cluster = %identity.cluster, member = identity.member, name = config.name, data = %ports.data.local, health = %ports.health.local,
-        metrics = %ports.metrics.local, admin = %ports.admin.local, peer = itself.peer, "the member is open"
+        metrics = %ports.metrics.local, admin = %ports.admin.local, peer = self_address.peer, "the member is open"
     );
     // What goes on beside serving: the group's members are remembered, and a new member asks for its place.
     let mut tasks = JoinSet::new();
-    tasks.spawn(joining::remember(member.group.clone(), data_dir.path().to_owned()));
-    tasks.spawn(write_back::run(member.log.clone(), [data_dir.state_machine(), data_dir.history()]));
-    let newcomer = Newcomer {
+    tasks.spawn(joining::persist_members(member.group.clone(), data_dir.path().to_owned()));
+    tasks.spawn(write_back::run(member.log.clone(), [data_dir.state_dir(), data_dir.history_dir()]));
+    let joiner = Joiner {
         group: member.group.clone(),
         transport: transport.clone(),
         config: config.clone(),
         path: data_dir.path().to_owned(),
         identity,
-        itself: itself.clone(),
+        self_address: self_address.clone(),
     };
-    tasks.spawn(newcomer.take_place());
-    Ok(Open {
+    tasks.spawn(joiner.run());
+    Ok(OpenMember {
         process,
         member,
         transport,
         data_dir,
-        itself,
+        self_address,
         data_port,
         feeds,
         relay,
         tasks,
         _admin_port: admin_port,
-        duties,
+        provisioning,
         failures: Mutex::new(stores.failures),
-        _disk_watch: disk_watch,
-        _flush_watch: flush_watch,
+        _disk_monitor: disk_monitor,
+        _flush_monitor: flush_monitor,
         _maintenance: maintenance,
-        temporary,
+        temp_dir,
     })
 }

@@ -10,27 +10,27 @@ use std::{
 
 use crate::log::Wal;
 
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Less than this is flushed in a moment.
-const WORTH_IT: u64 = 4 << 20;
+const MIN_FLUSH_BYTES: u64 = 4 << 20;
 /// Below the state machine's directory: its sets of rows, and in each the engine's files.
-const DEPTH: usize = 3;
+const MAX_DEPTH: usize = 3;
 
 /// Looks until it is dropped.
 pub(super) async fn run(log: Wal, directories: [PathBuf; 2]) {
-    let mut seen = log.metrics().bytes;
+    let mut flushed_bytes = log.metrics().bytes;
     loop {
-        tokio::time::sleep(LOOK).await;
-        let now = log.metrics().bytes;
-        if now.saturating_sub(seen) < WORTH_IT {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let log_bytes = log.metrics().bytes;
+        if log_bytes.saturating_sub(flushed_bytes) < MIN_FLUSH_BYTES {
             continue;
         }
-        seen = now;
+        flushed_bytes = log_bytes;
         let directories = directories.clone();
         let flushing = tokio::task::spawn_blocking(move || {
             for directory in &directories {
                 // A file that has gone, or a disk that fails: the state machine's own flush finds out, with a file descriptor of its own.
-                let _ = flush(directory, DEPTH);
+                let _ = flush(directory, MAX_DEPTH);
             }
         });
         let _ = flushing.await;
@@ -41,8 +41,8 @@ pub(super) async fn run(log: Wal, directories: [PathBuf; 2]) {
 fn flush(directory: &Path, depth: usize) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        let appended = path.extension().is_some_and(|extension| extension == "jnl" || extension == "seg");
-        if appended {
+        let is_append_only = path.extension().is_some_and(|extension| extension == "jnl" || extension == "seg");
+        if is_append_only {
             fs::File::open(&path)?.sync_data()?;
         } else if depth > 0 && path.is_dir() {
             flush(&path, depth - 1)?;

@@ -23,80 +23,80 @@ use tokio::{sync::oneshot, time::Instant};
 use crate::state::TenantId;
 
 /// A quantity in units of its own.
-pub struct Shares {
+pub struct SharePool {
     state: Mutex<State>,
 }
 
 /// Nothing became free in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Full;
+pub struct ShareTimeout;
 
 /// What one request holds.
 pub struct Share {
-    shares: Arc<Shares>,
+    pool: Arc<SharePool>,
     tenant: TenantId,
     /// Counts shares in the order in which they were asked for.
-    number: u64,
+    id: u64,
     amount: u64,
 }
 
 /// Where a request stands in its tenant's queue: who holds something first, then who came first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
-    holds_nothing: bool,
-    number: u64,
+struct QueueKey {
+    is_new: bool,
+    id: u64,
 }
 
-struct Waiting {
-    more: u64,
+struct Waiter {
+    extra: u64,
     granted: oneshot::Sender<()>,
 }
 
 #[derive(Default)]
 struct Account {
     held: u64,
-    queue: BTreeMap<Place, Waiting>,
+    queue: BTreeMap<QueueKey, Waiter>,
     /// The one share that may go beyond the threshold.
-    ahead: Option<u64>,
+    overdraft: Option<u64>,
 }
 
 struct State {
     capacity: u64,
     held: u64,
-    next: u64,
+    last_id: u64,
     /// Of tenants that hold or want something.
     accounts: HashMap<TenantId, Account>,
     /// Tenants whose queue is not empty, the next one first.
-    turns: VecDeque<TenantId>,
+    round_robin: VecDeque<TenantId>,
 }
 
-impl Shares {
+impl SharePool {
     /// So much of it.
     pub fn new(capacity: u64) -> Arc<Self> {
-        Arc::new(Shares {
+        Arc::new(SharePool {
             state: Mutex::new(State {
                 capacity,
                 held: 0,
-                next: 0,
+                last_id: 0,
                 accounts: HashMap::new(),
-                turns: VecDeque::new(),
+                round_robin: VecDeque::new(),
             }),
         })
     }
 
     /// A share of this size, if the tenant may have it now.
-    pub fn try_take(self: &Arc<Self>, tenant: TenantId, amount: u64) -> Option<Share> {
-        let mut share = self.nothing(tenant);
+    pub fn try_acquire(self: &Arc<Self>, tenant: TenantId, amount: u64) -> Option<Share> {
+        let mut share = self.empty_share(tenant);
         share.try_grow(amount).then_some(share)
     }
 
     /// A share of this size, when the tenant may have it.
     ///
     /// # Errors
-    /// [`Full`] when that is not before `until`.
-    pub async fn take(self: &Arc<Self>, tenant: TenantId, amount: u64, until: Instant) -> Result<Share, Full> {
-        let mut share = self.nothing(tenant);
-        share.grow(amount, until).await?;
+    /// [`ShareTimeout`] when that is not before `until`.
+    pub async fn acquire(self: &Arc<Self>, tenant: TenantId, amount: u64, deadline: Instant) -> Result<Share, ShareTimeout> {
+        let mut share = self.empty_share(tenant);
+        share.grow(amount, deadline).await?;
         Ok(share)
     }
 
@@ -104,13 +104,13 @@ impl Shares {
         self.state().held
     }
 
-    fn nothing(self: &Arc<Self>, tenant: TenantId) -> Share {
+    fn empty_share(self: &Arc<Self>, tenant: TenantId) -> Share {
         let mut state = self.state();
-        state.next += 1;
+        state.last_id += 1;
         Share {
-            shares: Arc::clone(self),
+            pool: Arc::clone(self),
             tenant,
-            number: state.next,
+            id: state.last_id,
             amount: 0,
         }
     }
@@ -129,10 +129,10 @@ impl std::fmt::Debug for Share {
 impl Share {
     /// Whether it has been given what it lacks to this size.
     pub fn try_grow(&mut self, amount: u64) -> bool {
-        let more = amount.saturating_sub(self.amount);
-        let granted = more == 0 || self.shares.state().ask(self.tenant, self.place(), more);
+        let extra = amount.saturating_sub(self.amount);
+        let granted = extra == 0 || self.pool.state().try_grant(self.tenant, self.key(), extra);
         if granted {
-            self.amount += more;
+            self.amount += extra;
         }
         granted
     }
@@ -140,50 +140,50 @@ impl Share {
     /// Waits for what it lacks to this size.
     ///
     /// # Errors
-    /// [`Full`] when that does not come before `until`. It keeps what it has.
-    pub async fn grow(&mut self, amount: u64, until: Instant) -> Result<(), Full> {
-        let more = amount.saturating_sub(self.amount);
-        if more > 0 {
-            self.wait(more, until).await?;
-            self.amount += more;
+    /// [`ShareTimeout`] when that does not come before `until`. It keeps what it has.
+    pub async fn grow(&mut self, amount: u64, deadline: Instant) -> Result<(), ShareTimeout> {
+        let extra = amount.saturating_sub(self.amount);
+        if extra > 0 {
+            self.wait(extra, deadline).await?;
+            self.amount += extra;
         }
         Ok(())
     }
 
-    async fn wait(&self, more: u64, until: Instant) -> Result<(), Full> {
-        let place = self.place();
+    async fn wait(&self, extra: u64, deadline: Instant) -> Result<(), ShareTimeout> {
+        let key = self.key();
         let granted = {
-            let mut state = self.shares.state();
-            if state.ask(self.tenant, place, more) {
+            let mut state = self.pool.state();
+            if state.try_grant(self.tenant, key, extra) {
                 return Ok(());
             }
-            state.enqueue(self.tenant, place, more)
+            state.enqueue(self.tenant, key, extra)
         };
-        let mut turn = Turn {
+        let mut guard = WaitGuard {
             share: self,
-            place,
-            more,
-            over: false,
+            key,
+            extra,
+            is_done: false,
         };
         // The sender is not dropped before it has sent: it is in the queue, or this turn takes it from there.
-        let waited = tokio::time::timeout_at(until, granted).await;
-        turn.over = matches!(waited, Ok(Ok(())));
-        if turn.over { Ok(()) } else { Err(Full) }
+        let result = tokio::time::timeout_at(deadline, granted).await;
+        guard.is_done = matches!(result, Ok(Ok(())));
+        if guard.is_done { Ok(()) } else { Err(ShareTimeout) }
     }
 
     /// Gives back what is above this size.
     pub fn shrink(&mut self, amount: u64) {
-        let less = self.amount.saturating_sub(amount);
-        if less > 0 {
-            self.amount -= less;
-            self.shares.state().give_back(self.tenant, less);
+        let excess = self.amount.saturating_sub(amount);
+        if excess > 0 {
+            self.amount -= excess;
+            self.pool.state().release(self.tenant, excess);
         }
     }
 
-    fn place(&self) -> Place {
-        Place {
-            holds_nothing: self.amount == 0,
-            number: self.number,
+    fn key(&self) -> QueueKey {
+        QueueKey {
+            is_new: self.amount == 0,
+            id: self.id,
         }
     }
 }
@@ -191,29 +191,29 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         if self.amount > 0 {
-            let mut state = self.shares.state();
+            let mut state = self.pool.state();
             if let Some(account) = state.accounts.get_mut(&self.tenant) {
-                account.ahead = account.ahead.filter(|ahead| *ahead != self.number);
+                account.overdraft = account.overdraft.filter(|overdraft| *overdraft != self.id);
             }
-            state.give_back(self.tenant, self.amount);
+            state.release(self.tenant, self.amount);
         }
     }
 }
 
 /// A place in a queue, which is left when its request has gone.
-struct Turn<'a> {
+struct WaitGuard<'a> {
     share: &'a Share,
-    place: Place,
-    more: u64,
+    key: QueueKey,
+    extra: u64,
     /// It has been granted, and its share has taken it over.
-    over: bool,
+    is_done: bool,
 }
 
-impl Drop for Turn<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
-        if !self.over {
-            let Share { shares, tenant, .. } = self.share;
-            shares.state().leave(*tenant, self.place, self.more);
+        if !self.is_done {
+            let Share { pool, tenant, .. } = self.share;
+            pool.state().cancel(*tenant, self.key, self.extra);
         }
     }
 }
@@ -221,107 +221,104 @@ impl Drop for Turn<'_> {
 impl Account {
     /// Whether no waiting request of the tenant goes before this place. One that may go beyond the threshold must not wait behind one that may
     /// not, and that perhaps waits for it to be done.
-    fn goes_first(&self, place: Place) -> bool {
+    fn is_first_in_queue(&self, key: QueueKey) -> bool {
         let first = self.queue.keys().next();
-        self.ahead == Some(place.number) || first.is_none_or(|first| place < *first)
+        self.overdraft == Some(key.id) || first.is_none_or(|first| key < *first)
     }
 }
 
 impl State {
     /// Grants it at once, if no request of the same tenant goes before.
-    fn ask(&mut self, tenant: TenantId, place: Place, more: u64) -> bool {
+    fn try_grant(&mut self, tenant: TenantId, key: QueueKey, extra: u64) -> bool {
         let account = self.accounts.get(&tenant);
-        let is_first = account.is_none_or(|account| account.goes_first(place));
-        is_first && self.grant(tenant, place, more)
+        let is_first = account.is_none_or(|account| account.is_first_in_queue(key));
+        is_first && self.grant(tenant, key, extra)
     }
 
-    fn grant(&mut self, tenant: TenantId, place: Place, more: u64) -> bool {
+    fn grant(&mut self, tenant: TenantId, key: QueueKey, extra: u64) -> bool {
         let free = self.capacity.saturating_sub(self.held);
-        if more > free {
+        if extra > free {
             return false;
         }
         let account = self.accounts.entry(tenant).or_default();
-        if account.held.saturating_add(more) > free {
-            let ahead = !place.holds_nothing && *account.ahead.get_or_insert(place.number) == place.number;
-            if !ahead {
-                self.tidy(tenant);
+        if account.held.saturating_add(extra) > free {
+            let overdraft = !key.is_new && *account.overdraft.get_or_insert(key.id) == key.id;
+            if !overdraft {
+                self.remove_if_idle(tenant);
                 return false;
             }
         }
-        account.held += more;
-        self.held += more;
+        account.held += extra;
+        self.held += extra;
         true
     }
 
-    fn enqueue(&mut self, tenant: TenantId, place: Place, more: u64) -> oneshot::Receiver<()> {
-        let (granted, waiting) = oneshot::channel();
+    fn enqueue(&mut self, tenant: TenantId, key: QueueKey, extra: u64) -> oneshot::Receiver<()> {
+        let (granted, receiver) = oneshot::channel();
         let account = self.accounts.entry(tenant).or_default();
         if account.queue.is_empty() {
-            self.turns.push_back(tenant);
+            self.round_robin.push_back(tenant);
         }
-        account.queue.insert(place, Waiting { more, granted });
-        waiting
+        account.queue.insert(key, Waiter { extra, granted });
+        receiver
     }
 
     /// Takes a request out of the queue; if it has been granted in the meantime, takes that back.
-    fn leave(&mut self, tenant: TenantId, place: Place, more: u64) {
+    fn cancel(&mut self, tenant: TenantId, key: QueueKey, extra: u64) {
         let Some(account) = self.accounts.get_mut(&tenant) else { return };
-        match account.queue.remove(&place) {
-            None => self.give_back(tenant, more),
+        match account.queue.remove(&key) {
+            None => self.release(tenant, extra),
             Some(_) => {
                 if account.queue.is_empty() {
-                    self.turns.retain(|waiting| *waiting != tenant);
+                    self.round_robin.retain(|queued| *queued != tenant);
                 }
                 // Who stood behind it may want less.
-                self.serve();
-                self.tidy(tenant);
+                self.dispatch();
+                self.remove_if_idle(tenant);
             }
         }
     }
 
-    fn give_back(&mut self, tenant: TenantId, amount: u64) {
+    fn release(&mut self, tenant: TenantId, amount: u64) {
         self.held = self.held.saturating_sub(amount);
         if let Some(account) = self.accounts.get_mut(&tenant) {
             account.held = account.held.saturating_sub(amount);
         }
-        self.serve();
-        self.tidy(tenant);
+        self.dispatch();
+        self.remove_if_idle(tenant);
     }
 
     /// Grants what can be granted, one request of each tenant in turn.
-    fn serve(&mut self) {
+    fn dispatch(&mut self) {
         // Less becomes free with each grant, so after a round without one there is none.
-        let mut in_vain = 0;
-        while in_vain < self.turns.len()
-            && let Some(tenant) = self.turns.pop_front()
+        let mut misses = 0;
+        while misses < self.round_robin.len()
+            && let Some(tenant) = self.round_robin.pop_front()
         {
-            in_vain = if self.serve_first(tenant) { 0 } else { in_vain + 1 };
+            misses = if self.grant_next(tenant) { 0 } else { misses + 1 };
             if self.accounts.get(&tenant).is_some_and(|account| !account.queue.is_empty()) {
-                self.turns.push_back(tenant);
+                self.round_robin.push_back(tenant);
             }
         }
     }
 
     /// Grants the request of the share that goes ahead, or else the first.
-    fn serve_first(&mut self, tenant: TenantId) -> bool {
+    fn grant_next(&mut self, tenant: TenantId) -> bool {
         let Some(account) = self.accounts.get(&tenant) else { return false };
         // It holds something, or it would not go ahead.
-        let ahead = account.ahead.map(|number| Place {
-            holds_nothing: false,
-            number,
-        });
-        let ahead = ahead.filter(|place| account.queue.contains_key(place));
-        let first = account.queue.keys().next().copied().filter(|first| Some(*first) != ahead);
-        ahead.into_iter().chain(first).any(|place| self.serve_place(tenant, place))
+        let overdraft = account.overdraft.map(|id| QueueKey { is_new: false, id });
+        let overdraft = overdraft.filter(|key| account.queue.contains_key(key));
+        let first = account.queue.keys().next().copied().filter(|first| Some(*first) != overdraft);
+        overdraft.into_iter().chain(first).any(|key| self.grant_waiter(tenant, key))
     }
 
-    fn serve_place(&mut self, tenant: TenantId, place: Place) -> bool {
-        let waiting = |state: &Self| state.accounts.get(&tenant)?.queue.get(&place).map(|waiting| waiting.more);
-        if !waiting(self).is_some_and(|more| self.grant(tenant, place, more)) {
+    fn grant_waiter(&mut self, tenant: TenantId, key: QueueKey) -> bool {
+        let waiter = |state: &Self| state.accounts.get(&tenant)?.queue.get(&key).map(|waiter| waiter.extra);
+        if !waiter(self).is_some_and(|extra| self.grant(tenant, key, extra)) {
             return false;
         }
-        let waiting = self.accounts.get_mut(&tenant).and_then(|account| account.queue.remove(&place));
-        if let Some(Waiting { granted, .. }) = waiting {
+        let waiter = self.accounts.get_mut(&tenant).and_then(|account| account.queue.remove(&key));
+        if let Some(Waiter { granted, .. }) = waiter {
             // A caller that gives up takes its place out of the queue first, so there is one to receive it.
             let _ = granted.send(());
         }
@@ -329,7 +326,7 @@ impl State {
     }
 
     /// Forgets a tenant that neither holds nor wants anything.
-    fn tidy(&mut self, tenant: TenantId) {
+    fn remove_if_idle(&mut self, tenant: TenantId) {
         let idle = |account: &Account| account.held == 0 && account.queue.is_empty();
         if self.accounts.get(&tenant).is_some_and(idle) {
             self.accounts.remove(&tenant);

@@ -20,14 +20,14 @@ use std::{
 
 use bucket::{Bucket, SECOND};
 use kvfleet_api::tenant::RateLimit;
-use table::Table;
+use table::TenantTable;
 use tokio::time::Instant;
 
 use crate::state::TenantId;
 
 /// Where a request is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum RateScope {
     /// With all others that pass the leader.
     Leader,
     /// Here alone: a local read.
@@ -36,46 +36,49 @@ pub enum Way {
 
 /// The tenant has sent too much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Over {
+pub struct RateExceeded {
     /// When there is room for the next request.
-    pub wait: Duration,
+    pub retry_after: Duration,
 }
 
 /// There was room for some requests only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Short {
+pub(crate) struct PartialGrant {
     /// These are counted.
-    pub(crate) served: u64,
+    pub(crate) granted: u64,
     /// The others must wait.
-    pub(crate) over: Over,
+    pub(crate) exceeded: RateExceeded,
 }
 
 /// What a tenant may send now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct RateStatus {
     /// Its limit.
     pub limit: RateLimit,
     /// Requests.
-    pub requests: Left,
+    pub requests: BucketStatus,
     /// Bytes, where they are limited.
-    pub bytes: Option<Left>,
+    pub bytes: Option<BucketStatus>,
 }
 
-impl Standing {
+impl RateStatus {
     /// When there is room for the next request.
-    pub fn wait(&self) -> Duration {
-        let empty = [Some(self.requests), self.bytes].into_iter().flatten().filter(|left| left.now == 0);
-        empty.map(|left| left.more_in).max().unwrap_or_default()
+    pub fn retry_after(&self) -> Duration {
+        let empty = [Some(self.requests), self.bytes]
+            .into_iter()
+            .flatten()
+            .filter(|bucket| bucket.remaining == 0);
+        empty.map(|bucket| bucket.reset_in).max().unwrap_or_default()
     }
 }
 
 /// What is left of one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct BucketStatus {
     /// How much.
-    pub now: u64,
+    pub remaining: u64,
     /// When there will be more: the first, if there is nothing now, else all.
-    pub more_in: Duration,
+    pub reset_in: Duration,
 }
 
 /// What one tenant has spent: in a line of the cache that no other tenant writes.
@@ -85,7 +88,7 @@ struct Account {
     leader: Buckets,
     local: Buckets,
     /// Bytes of reads that the leader has not been told of.
-    untold: AtomicU64,
+    unreported: AtomicU64,
 }
 
 #[derive(Default)]
@@ -95,125 +98,129 @@ struct Buckets {
 }
 
 /// The buckets of one member.
-pub struct Rates {
+pub struct RateLimiter {
     started: Instant,
-    accounts: Table<Account>,
+    accounts: TenantTable<Account>,
 }
 
-impl Rates {
+impl RateLimiter {
     /// All of them full.
     pub(crate) fn new() -> Self {
-        Rates {
+        RateLimiter {
             started: Instant::now(),
-            accounts: Table::new(),
+            accounts: TenantTable::new(),
         }
     }
 
     /// Counts a request, if there is room for it.
     ///
     /// # Errors
-    /// [`Over`]
-    pub fn take(&self, tenant: TenantId, limit: &RateLimit, way: Way) -> Result<(), Over> {
-        self.take_some(tenant, limit, way, 1).map_err(|short| short.over)
+    /// [`RateExceeded`]
+    pub fn try_acquire(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope) -> Result<(), RateExceeded> {
+        self.try_acquire_many(tenant, limit, scope, 1).map_err(|partial| partial.exceeded)
     }
 
     /// Counts as many of these requests as there is room for.
     ///
     /// # Errors
-    /// [`Short`] when that is not all.
-    pub(crate) fn take_some(&self, tenant: TenantId, limit: &RateLimit, way: Way, wanted: u64) -> Result<(), Short> {
-        let Some(buckets) = self.buckets(tenant, way) else { return Ok(()) };
+    /// [`PartialGrant`] when that is not all.
+    pub(crate) fn try_acquire_many(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope, count: u64) -> Result<(), PartialGrant> {
+        let Some(buckets) = self.buckets(tenant, scope) else {
+            return Ok(());
+        };
         let now = self.now();
-        buckets.settle(now, limit);
-        let late = buckets.bytes.debt(now);
-        if buckets.bytes.counts() && late >= SECOND {
-            let over = Over::until_below(late, SECOND);
-            return Err(Short { served: 0, over });
+        buckets.configure(now, limit);
+        let debt = buckets.bytes.debt(now);
+        if buckets.bytes.is_enabled() && debt >= SECOND {
+            let exceeded = RateExceeded::until_below(debt, SECOND);
+            return Err(PartialGrant { granted: 0, exceeded });
         }
-        let (price, room) = (price(limit), room(limit));
-        let served = buckets.requests.take(now, price, room, wanted);
-        if served == wanted {
+        let (cost, capacity) = (cost(limit), capacity(limit));
+        let granted = buckets.requests.acquire(now, cost, capacity, count);
+        if granted == count {
             return Ok(());
         }
-        let over = Over::until_below(buckets.requests.debt(now), room - price);
-        Err(Short { served, over })
+        let exceeded = RateExceeded::until_below(buckets.requests.debt(now), capacity - cost);
+        Err(PartialGrant { granted, exceeded })
     }
 
     /// Counts bytes that have come or gone, where they are limited.
-    pub fn spend(&self, tenant: TenantId, way: Way, bytes: u64) {
-        if let Some(buckets) = self.buckets(tenant, way)
-            && buckets.bytes.counts()
+    pub fn charge_bytes(&self, tenant: TenantId, scope: RateScope, bytes: u64) {
+        if let Some(buckets) = self.buckets(tenant, scope)
+            && buckets.bytes.is_enabled()
         {
-            buckets.bytes.spend(self.now(), bytes);
+            buckets.bytes.charge(self.now(), bytes);
         }
     }
 
     /// The same for a tenant of which nothing may have been counted yet.
-    pub(crate) fn spend_within(&self, tenant: TenantId, limit: &RateLimit, way: Way, bytes: u64) {
+    pub(crate) fn charge_with_limit(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope, bytes: u64) {
         if limit.bytes_per_second.is_some()
-            && let Some(buckets) = self.buckets(tenant, way)
+            && let Some(buckets) = self.buckets(tenant, scope)
         {
             let now = self.now();
-            buckets.settle(now, limit);
-            buckets.bytes.spend(now, bytes);
+            buckets.configure(now, limit);
+            buckets.bytes.charge(now, bytes);
         }
     }
 
     /// Takes over that the leader has refused one of the tenant's requests.
-    pub(crate) fn learn(&self, tenant: TenantId, limit: &RateLimit, over: Over) {
-        let Some(buckets) = self.buckets(tenant, Way::Leader) else { return };
-        let wait = u64::try_from(over.wait.as_nanos()).unwrap_or(u64::MAX);
+    pub(crate) fn apply_rejection(&self, tenant: TenantId, limit: &RateLimit, exceeded: RateExceeded) {
+        let Some(buckets) = self.buckets(tenant, RateScope::Leader) else {
+            return;
+        };
+        let wait = u64::try_from(exceeded.retry_after.as_nanos()).unwrap_or(u64::MAX);
         // A request is never waited for longer than it costs, so that is for bytes.
-        let (bucket, full) = if wait > price(limit) && buckets.bytes.counts() {
+        let (bucket, max_debt) = if wait > cost(limit) && buckets.bytes.is_enabled() {
             (&buckets.bytes, SECOND)
         } else {
-            (&buckets.requests, room(limit) - price(limit))
+            (&buckets.requests, capacity(limit) - cost(limit))
         };
-        bucket.raise(self.now().saturating_add(full.saturating_add(wait)));
+        bucket.raise_to(self.now().saturating_add(max_debt.saturating_add(wait)));
     }
 
     /// Keeps bytes for the next call to the leader, at most so many. The bucket here has counted them all, and what is told long
     /// after must not keep the tenant waiting for as long.
-    pub(crate) fn keep(&self, tenant: TenantId, bytes: u64, most: u64) {
+    pub(crate) fn defer_bytes(&self, tenant: TenantId, bytes: u64, max: u64) {
         if let Some(account) = self.accounts.get(tenant) {
             let _ = account
-                .untold
-                .fetch_update(Relaxed, Relaxed, |kept| Some(kept.saturating_add(bytes).min(most)));
+                .unreported
+                .fetch_update(Relaxed, Relaxed, |bytes_so_far| Some(bytes_so_far.saturating_add(bytes).min(max)));
         }
     }
 
     /// The bytes that were kept, once.
-    pub(crate) fn kept(&self, tenant: TenantId) -> u64 {
-        self.accounts.get(tenant).map_or(0, |account| account.untold.swap(0, Relaxed))
+    pub(crate) fn take_deferred(&self, tenant: TenantId) -> u64 {
+        self.accounts.get(tenant).map_or(0, |account| account.unreported.swap(0, Relaxed))
     }
 
     /// Whether bytes of the tenant are counted.
-    pub(crate) fn counts_bytes(&self, tenant: TenantId, way: Way) -> bool {
-        self.buckets(tenant, way).is_some_and(|buckets| buckets.bytes.counts())
+    pub(crate) fn limits_bytes(&self, tenant: TenantId, scope: RateScope) -> bool {
+        self.buckets(tenant, scope).is_some_and(|buckets| buckets.bytes.is_enabled())
     }
 
     /// What the tenant may send now.
-    pub fn standing(&self, tenant: TenantId, limit: &RateLimit, way: Way) -> Standing {
+    pub fn status(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope) -> RateStatus {
         let now = self.now();
-        let buckets = self.buckets(tenant, way);
-        let debt = |of: fn(&Buckets) -> &Bucket| buckets.map_or(0, |buckets| of(buckets).debt(now));
-        let (price, room) = (price(limit), room(limit));
+        let buckets = self.buckets(tenant, scope);
+        let debt = |select: fn(&Buckets) -> &Bucket| buckets.map_or(0, |buckets| select(buckets).debt(now));
+        let (cost, capacity) = (cost(limit), capacity(limit));
         let debts = (debt(|buckets| &buckets.requests), debt(|buckets| &buckets.bytes));
-        Standing {
+        RateStatus {
             limit: *limit,
-            requests: Left::of(debts.0, room, price, room.saturating_sub(debts.0) / price),
+            requests: BucketStatus::new(debts.0, capacity, cost, capacity.saturating_sub(debts.0) / cost),
             bytes: limit.bytes_per_second.map(|rate| {
                 let free = u128::from(SECOND.saturating_sub(debts.1)) * u128::from(rate) / u128::from(SECOND);
-                Left::of(debts.1, SECOND, 0, u64::try_from(free).unwrap_or(u64::MAX))
+                BucketStatus::new(debts.1, SECOND, 0, u64::try_from(free).unwrap_or(u64::MAX))
             }),
         }
     }
 
-    fn buckets(&self, tenant: TenantId, way: Way) -> Option<&Buckets> {
+    fn buckets(&self, tenant: TenantId, scope: RateScope) -> Option<&Buckets> {
         let account = self.accounts.get(tenant)?;
-        Some(match way {
-            Way::Leader => &account.leader,
-            Way::Local => &account.local,
+        Some(match scope {
+            RateScope::Leader => &account.leader,
+            RateScope::Local => &account.local,
         })
     }
 
@@ -222,49 +229,49 @@ impl Rates {
     }
 }
 
-impl Left {
+impl BucketStatus {
     /// So much is free; one more costs `price`.
-    fn of(debt: u64, room: u64, price: u64, free: u64) -> Self {
-        let more_in = if free > 0 { debt } else { debt.saturating_sub(room - price) };
-        Left {
-            now: free,
-            more_in: Duration::from_nanos(more_in),
+    fn new(debt: u64, capacity: u64, cost: u64, free: u64) -> Self {
+        let reset_in = if free > 0 { debt } else { debt.saturating_sub(capacity - cost) };
+        BucketStatus {
+            remaining: free,
+            reset_in: Duration::from_nanos(reset_in),
         }
     }
 }
 
 impl Buckets {
-    fn settle(&self, now: u64, limit: &RateLimit) {
-        self.requests.settle(now, limit.requests_per_second.max(1), room(limit));
-        self.bytes.settle(now, limit.bytes_per_second.unwrap_or(0), SECOND);
+    fn configure(&self, now: u64, limit: &RateLimit) {
+        self.requests.configure(now, limit.requests_per_second.max(1), capacity(limit));
+        self.bytes.configure(now, limit.bytes_per_second.unwrap_or(0), SECOND);
     }
 }
 
-impl fmt::Display for Over {
+impl fmt::Display for RateExceeded {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             formatter,
             "the tenant sends more than its rate limit: there is room for the next request in {} ms; send fewer, put many operations into one \
              batch, or raise spec.rateLimit of the Tenant",
-            self.wait.as_millis() + 1
+            self.retry_after.as_millis() + 1
         )
     }
 }
 
-impl Over {
-    fn until_below(debt: u64, enough: u64) -> Self {
-        Over {
-            wait: Duration::from_nanos(debt.saturating_sub(enough).max(1)),
+impl RateExceeded {
+    fn until_below(debt: u64, threshold: u64) -> Self {
+        RateExceeded {
+            retry_after: Duration::from_nanos(debt.saturating_sub(threshold).max(1)),
         }
     }
 }
 
 /// Of one request, in time.
-fn price(limit: &RateLimit) -> u64 {
+fn cost(limit: &RateLimit) -> u64 {
     SECOND.div_ceil(limit.requests_per_second.max(1))
 }
 
 /// Of a burst, in time.
-fn room(limit: &RateLimit) -> u64 {
-    price(limit).saturating_mul(limit.burst.max(1))
+fn capacity(limit: &RateLimit) -> u64 {
+    cost(limit).saturating_mul(limit.burst.max(1))
 }

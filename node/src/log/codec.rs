@@ -7,9 +7,9 @@ const VOTED: u8 = 1;
 const VOTE_COMMITTED: u8 = 2;
 
 /// Takes fields off the front of a slice; `None` as soon as one is short or holds an impossible value.
-pub(super) struct Fields<'a>(pub(super) &'a [u8]);
+pub(super) struct FieldReader<'a>(pub(super) &'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     pub(super) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (head, rest) = self.0.split_first_chunk::<N>()?;
         self.0 = rest;

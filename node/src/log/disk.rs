@@ -30,32 +30,32 @@ pub trait File: Send + Sync {
 /// One directory.
 pub trait Disk: Send + Sync {
     /// Where `name` is, for messages.
-    fn describe(&self, name: &str) -> String;
+    fn display_path(&self, name: &str) -> String;
     /// The names of all files in the directory, in any order.
-    fn names(&self) -> io::Result<Vec<String>>;
+    fn list(&self) -> io::Result<Vec<String>>;
     /// Creates an empty file, replacing one of this name.
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>>;
     /// Opens an existing file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
-    /// Renames a file, replacing the target. Not durable before [`Disk::flush_names`].
+    /// Renames a file, replacing the target. Not durable before [`Disk::flush_dir`].
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
-    /// Removes a file. Not durable before [`Disk::flush_names`].
+    /// Removes a file. Not durable before [`Disk::flush_dir`].
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes creations, renames and removals durable.
-    fn flush_names(&self) -> io::Result<()>;
+    fn flush_dir(&self) -> io::Result<()>;
     /// Sixteen random bytes that set a new log apart from every other.
-    fn salt(&self) -> io::Result<[u8; 16]>;
+    fn new_salt(&self) -> io::Result<[u8; 16]>;
 }
 
 /// A directory of the real file system.
 #[derive(Debug)]
-pub struct Directory {
+pub struct RealDisk {
     path: PathBuf,
     /// Held open, so that flushing names needs no further descriptor: a rename that has happened cannot wait for one. None when it is only read.
-    names: Option<fs::File>,
+    handle: Option<fs::File>,
 }
 
-impl Directory {
+impl RealDisk {
     /// Opens `path`, creating it (and making its creation durable) if it is missing.
     pub fn open(path: &Path) -> io::Result<Self> {
         if !path.is_dir() {
@@ -66,7 +66,7 @@ impl Directory {
         }
         Ok(Self {
             path: path.to_owned(),
-            names: Some(fs::File::open(path)?),
+            handle: Some(fs::File::open(path)?),
         })
     }
 
@@ -74,17 +74,17 @@ impl Directory {
     pub fn read_only(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
-            names: None,
+            handle: None,
         }
     }
 }
 
-impl Disk for Directory {
-    fn describe(&self, name: &str) -> String {
+impl Disk for RealDisk {
+    fn display_path(&self, name: &str) -> String {
         self.path.join(name).display().to_string()
     }
 
-    fn names(&self) -> io::Result<Vec<String>> {
+    fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for item in fs::read_dir(&self.path)? {
             // A name that is not UTF-8 is none of the log's.
@@ -108,7 +108,7 @@ impl Disk for Directory {
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
         let file = fs::OpenOptions::new()
             .read(true)
-            .write(self.names.is_some())
+            .write(self.handle.is_some())
             .open(self.path.join(name))?;
         Ok(Arc::new(RealFile(file)))
     }
@@ -121,14 +121,14 @@ impl Disk for Directory {
         fs::remove_file(self.path.join(name))
     }
 
-    fn flush_names(&self) -> io::Result<()> {
-        match &self.names {
-            Some(names) => names.sync_all(),
+    fn flush_dir(&self) -> io::Result<()> {
+        match &self.handle {
+            Some(handle) => handle.sync_all(),
             None => Err(io::Error::other("the directory is only read")),
         }
     }
 
-    fn salt(&self) -> io::Result<[u8; 16]> {
+    fn new_salt(&self) -> io::Result<[u8; 16]> {
         let mut salt = [0; 16];
         SystemRandom::new()
             .fill(&mut salt)

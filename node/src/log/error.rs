@@ -29,7 +29,7 @@ pub enum OpenError {
     },
     /// The log has lost something that may have been acknowledged. It must not be voted with.
     #[error(
-        "the log is damaged in {file} at byte {offset}: {found}; this member must not vote with it: replace the member, or put back the intact directory"
+        "the log is damaged in {file} at byte {offset}: {reason}; this member must not vote with it: replace the member, or put back the intact directory"
     )]
     Damaged {
         /// The segment, with its path.
@@ -37,11 +37,11 @@ pub enum OpenError {
         /// Where reading it stopped.
         offset: u64,
         /// What stands there, and what should.
-        found: String,
+        reason: String,
     },
     /// An option has a value that the log cannot work with.
     #[error("log option {option} is {found}: use {remedy}")]
-    Option {
+    InvalidOption {
         /// The field of [`Options`](super::Options).
         option: &'static str,
         /// Its value.

@@ -1,16 +1,16 @@
 //! The group under construction: records in one buffer, to be written with one call. In: records in order. Out: sealed bytes. Absent:
 //! the disk.
 
-use super::record::{CLOSES, KIND_AT, Record, Salt, seal};
+use super::record::{KIND_OFFSET, LAST_IN_GROUP, Record, Salt, seal};
 
 /// Records that become durable together, or not at all.
 #[derive(Default)]
-pub(super) struct Group {
+pub(super) struct WriteGroup {
     bytes: Vec<u8>,
     starts: Vec<usize>,
 }
 
-impl Group {
+impl WriteGroup {
     /// Empties it for the next group; the buffer is kept unless one large entry blew it up.
     pub(super) fn reset(&mut self, keep_bytes: usize) {
         self.starts.clear();
@@ -22,7 +22,7 @@ impl Group {
     pub(super) fn push(&mut self, number: u64, record: &Record<'_>) -> (usize, usize) {
         let start = self.bytes.len();
         self.starts.push(start);
-        record.put(&mut self.bytes, number);
+        record.encode(&mut self.bytes, number);
         (start, self.bytes.len() - start)
     }
 
@@ -34,10 +34,10 @@ impl Group {
         self.bytes.is_empty()
     }
 
-    /// Marks the last record as the last and computes the checksums. Call once, before [`Group::bytes`].
+    /// Marks the last record as the last and computes the checksums. Call once, before [`WriteGroup::bytes`].
     pub(super) fn seal(&mut self, salt: &Salt) {
-        if let Some(kind) = self.starts.last().and_then(|last| self.bytes.get_mut(last + KIND_AT)) {
-            *kind |= CLOSES;
+        if let Some(kind) = self.starts.last().and_then(|last| self.bytes.get_mut(last + KIND_OFFSET)) {
+            *kind |= LAST_IN_GROUP;
         }
         let mut rest = self.bytes.as_mut_slice();
         for start in self.starts.iter().rev() {

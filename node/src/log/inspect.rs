@@ -10,17 +10,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::disk::{Directory, File};
+use super::disk::{File, RealDisk};
 use super::entry::{Entry, LogId, Vote};
 use super::error::OpenError;
-use super::record::{Frame, Record, Salt, find_from};
-use super::recovery::{self, Opened};
-use super::segment::{self, DATA_AT};
+use super::record::{Frame, Record, Salt, find_frames};
+use super::recovery::{self, OpenedSegment};
+use super::segment::{self, DATA_OFFSET};
 
 /// A log as it lies on the disk.
-pub struct Inspection {
+pub struct LogInspection {
     segments: BTreeMap<u64, (Arc<dyn File>, Salt)>,
-    entries: BTreeMap<u64, Found>,
+    entries: BTreeMap<u64, EntrySource>,
     /// The last vote that can be read.
     pub vote: Option<Vote>,
     /// The last entry that the log says is committed; the group may have committed more.
@@ -32,7 +32,7 @@ pub struct Inspection {
 }
 
 /// One entry and where it was found.
-pub struct Inspected {
+pub struct InspectedEntry {
     /// The entry.
     pub entry: Entry,
     /// Its segment's file name.
@@ -40,25 +40,25 @@ pub struct Inspected {
     /// Where its record begins in it.
     pub offset: u64,
     /// Whether it stands behind the first damage: nothing vouches that those before it are all there.
-    pub behind_damage: bool,
+    pub after_damage: bool,
 }
 
 #[derive(Clone, Copy)]
-struct Found {
+struct EntrySource {
     segment: u64,
     offset: u64,
     length: usize,
-    behind_damage: bool,
+    after_damage: bool,
 }
 
-impl Inspection {
+impl LogInspection {
     /// Reads the log in `directory`. Blocking.
     ///
     /// # Errors
     /// When the directory cannot be listed. A log that is damaged, or of which a file cannot be read, is no error: `problem` has it.
-    pub fn of(directory: &Path) -> Result<Self, OpenError> {
-        let disk = Directory::read_only(directory);
-        let sequences = recovery::sequences(&disk)?;
+    pub fn open(directory: &Path) -> Result<Self, OpenError> {
+        let disk = RealDisk::read_only(directory);
+        let sequences = recovery::list_segments(&disk)?;
         let mut inspection = Self {
             segments: BTreeMap::new(),
             entries: BTreeMap::new(),
@@ -67,26 +67,26 @@ impl Inspection {
             purged: None,
             problem: recovery::recover(&disk).err(),
         };
-        let mut behind_damage = false;
+        let mut after_damage = false;
         let mut group = None;
         for sequence in sequences {
             // Its problem is the one that recovery has met, or stands behind that.
-            let Ok(segment) = Opened::open(&disk, sequence, None) else {
-                behind_damage = true;
+            let Ok(segment) = OpenedSegment::open(&disk, sequence, None) else {
+                after_damage = true;
                 continue;
             };
-            behind_damage |= group.is_some_and(|group| group != segment.header.group);
+            after_damage |= group.is_some_and(|group| group != segment.header.group);
             let Ok(bytes) = segment.read(&disk) else {
-                behind_damage = true;
+                after_damage = true;
                 continue;
             };
-            group = Some(inspection.survey(&segment, &bytes, behind_damage));
+            group = Some(inspection.scan_segment(&segment, &bytes, after_damage));
         }
         Ok(inspection)
     }
 
     /// Takes in one segment; returns its last whole group.
-    fn survey(&mut self, segment: &Opened, bytes: &[u8], behind_damage: bool) -> u64 {
+    fn scan_segment(&mut self, segment: &OpenedSegment, bytes: &[u8], after_damage: bool) -> u64 {
         let salt = segment.header.salt;
         self.segments.insert(segment.sequence, (Arc::clone(&segment.file), salt));
         self.vote = segment.header.vote.or(self.vote);
@@ -94,49 +94,49 @@ impl Inspection {
         if let Some(purged) = segment.header.purged {
             self.apply(&Record::Purge(purged), None);
         }
-        let found = |at: usize, frame: &Frame<'_>, behind_damage| Found {
+        let source = |pos: usize, frame: &Frame<'_>, after_damage| EntrySource {
             segment: segment.sequence,
-            offset: at as u64,
+            offset: pos as u64,
             length: frame.length,
-            behind_damage,
+            after_damage,
         };
         let mut group = segment.header.group;
-        let mut waiting = Vec::new();
-        let mut at = DATA_AT as usize;
-        let mut whole_until = at;
-        while let Some(frame) = bytes.get(at..).and_then(|bytes| Frame::read(bytes, &salt))
+        let mut pending = Vec::new();
+        let mut pos = DATA_OFFSET as usize;
+        let mut valid_end = pos;
+        while let Some(frame) = bytes.get(pos..).and_then(|bytes| Frame::read(bytes, &salt))
             && frame.group == group + 1
         {
-            let closes = frame.closes;
-            let found = found(at, &frame, behind_damage);
-            at += frame.length;
-            waiting.push((frame, found));
+            let closes = frame.is_last;
+            let source = source(pos, &frame, after_damage);
+            pos += frame.length;
+            pending.push((frame, source));
             if closes {
-                waiting.drain(..).for_each(|(frame, found)| self.take(&frame, found));
+                pending.drain(..).for_each(|(frame, source)| self.apply_frame(&frame, source));
                 group += 1;
-                whole_until = at;
+                valid_end = pos;
             }
         }
         // In a log that recovery accepts, what is left is a torn tail: void.
         if self.problem.is_some() {
-            for (offset, frame) in find_from(bytes.get(whole_until..).unwrap_or_default(), &salt, group + 1) {
-                self.take(&frame, found(whole_until + offset, &frame, true));
+            for (offset, frame) in find_frames(bytes.get(valid_end..).unwrap_or_default(), &salt, group + 1) {
+                self.apply_frame(&frame, source(valid_end + offset, &frame, true));
             }
         }
         group
     }
 
-    fn take(&mut self, frame: &Frame<'_>, found: Found) {
+    fn apply_frame(&mut self, frame: &Frame<'_>, source: EntrySource) {
         if let Some(record) = frame.record() {
-            self.apply(&record, Some(found));
+            self.apply(&record, Some(source));
         }
     }
 
-    fn apply(&mut self, record: &Record<'_>, found: Option<Found>) {
+    fn apply(&mut self, record: &Record<'_>, source: Option<EntrySource>) {
         match *record {
             Record::Entry { id, .. } => {
-                if let Some(found) = found {
-                    self.entries.insert(id.index, found);
+                if let Some(source) = source {
+                    self.entries.insert(id.index, source);
                 }
             }
             Record::Vote(vote) => self.vote = Some(vote),
@@ -150,30 +150,30 @@ impl Inspection {
     }
 
     /// The entries of a range, in order; each is read when it is asked for.
-    pub fn entries(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = io::Result<Inspected>> {
+    pub fn entries(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = io::Result<InspectedEntry>> {
         let (first, last) = range.into_inner();
         // Not one range with both ends: where the first is above the last, a map panics.
         self.entries
             .range(first..)
             .take_while(move |(index, _)| **index <= last)
-            .map(|(_, found)| self.read(*found))
+            .map(|(_, source)| self.read(*source))
     }
 
-    fn read(&self, found: Found) -> io::Result<Inspected> {
-        let (segment, offset) = (segment::name(found.segment), found.offset);
+    fn read(&self, source: EntrySource) -> io::Result<InspectedEntry> {
+        let (segment, offset) = (segment::name(source.segment), source.offset);
         let changed = || {
             let reason = format!("{segment} changed at byte {offset} while it was read; does a member run on it?");
             io::Error::new(io::ErrorKind::InvalidData, reason)
         };
-        let (file, salt) = self.segments.get(&found.segment).ok_or_else(changed)?;
-        let mut bytes = vec![0; found.length];
+        let (file, salt) = self.segments.get(&source.segment).ok_or_else(changed)?;
+        let mut bytes = vec![0; source.length];
         file.read_at(&mut bytes, offset)?;
         let entry = Frame::read(&bytes, salt).and_then(|frame| frame.entry()).ok_or_else(changed)?;
-        Ok(Inspected {
+        Ok(InspectedEntry {
             entry,
             segment,
             offset,
-            behind_damage: found.behind_damage,
+            after_damage: source.after_damage,
         })
     }
 }

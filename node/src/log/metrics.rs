@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::table::Size;
+use super::entry_table::LogSize;
 
 /// Counters since the log was opened, and some facts about now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Metrics {
+pub struct WalMetrics {
     /// Groups written.
     pub groups: u64,
     /// `fdatasync` calls on segments in use.
@@ -20,30 +20,30 @@ pub struct Metrics {
     /// Segments taken into use since the log was opened.
     pub segments: u64,
     /// Entries that the log holds now.
-    pub held: Size,
+    pub size: LogSize,
     /// The slowest group, from the write to the end of its `fdatasync`.
     pub slowest_group: Duration,
     /// How long the call to a file that the writer is in has been under way; `None` between groups. A disk that hangs shows here;
     /// waiting for disk space does not count, nor does a group whose calls all return.
-    pub call_under_way: Option<Duration>,
+    pub pending_io: Option<Duration>,
     /// Whether the log waits for disk space: it acknowledges nothing until there is some, then goes on by itself.
     pub waiting_for_space: bool,
 }
 
 /// What [`now`] counts from.
-static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
+static CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-fn now() -> u64 {
-    u64::try_from(BEGUN.elapsed().as_micros()).unwrap_or(u64::MAX)
+fn now_micros() -> u64 {
+    u64::try_from(CLOCK_START.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The counters behind [`Metrics`].
+/// The counters behind [`WalMetrics`].
 #[derive(Default)]
 pub(super) struct Counters {
     /// When the group under way began, microseconds plus one; 0 for none.
-    group_began: AtomicU64,
+    group_started: AtomicU64,
     /// The same of the call under way.
-    call_began: AtomicU64,
+    io_started: AtomicU64,
     slowest_group: AtomicU64,
     pub(super) groups: AtomicU64,
     pub(super) fsyncs: AtomicU64,
@@ -54,43 +54,44 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    pub(super) fn group_begins(&self) {
-        let now = now() + 1;
-        self.group_began.store(now, Ordering::Relaxed);
-        self.call_began.store(now, Ordering::Relaxed);
+    pub(super) fn start_group(&self) {
+        let now = now_micros() + 1;
+        self.group_started.store(now, Ordering::Relaxed);
+        self.io_started.store(now, Ordering::Relaxed);
     }
 
     /// A call within a group has returned.
-    pub(super) fn call_ends(&self) {
-        self.call_began.store(now() + 1, Ordering::Relaxed);
+    pub(super) fn finish_io(&self) {
+        self.io_started.store(now_micros() + 1, Ordering::Relaxed);
     }
 
     /// Nothing is asked of the disk from here on: a flush has ended, or there is no space.
-    pub(super) fn disk_rests(&self) {
-        self.group_began.store(0, Ordering::Relaxed);
-        self.call_began.store(0, Ordering::Relaxed);
+    pub(super) fn set_idle(&self) {
+        self.group_started.store(0, Ordering::Relaxed);
+        self.io_started.store(0, Ordering::Relaxed);
     }
 
-    pub(super) fn group_ends(&self, bytes: u64, entries: u64) {
-        self.call_began.store(0, Ordering::Relaxed);
-        let began = self.group_began.swap(0, Ordering::Relaxed).saturating_sub(1);
-        self.slowest_group.fetch_max(now().saturating_sub(began), Ordering::Relaxed);
+    pub(super) fn finish_group(&self, bytes: u64, entries: u64) {
+        self.io_started.store(0, Ordering::Relaxed);
+        let started = self.group_started.swap(0, Ordering::Relaxed).saturating_sub(1);
+        self.slowest_group
+            .fetch_max(now_micros().saturating_sub(started), Ordering::Relaxed);
         self.groups.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.entries.fetch_add(entries, Ordering::Relaxed);
     }
 
-    pub(super) fn read(&self, held: Size) -> Metrics {
-        let began = self.call_began.load(Ordering::Relaxed).checked_sub(1);
-        Metrics {
+    pub(super) fn snapshot(&self, size: LogSize) -> WalMetrics {
+        let started = self.io_started.load(Ordering::Relaxed).checked_sub(1);
+        WalMetrics {
             groups: self.groups.load(Ordering::Relaxed),
             fsyncs: self.fsyncs.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
             entries: self.entries.load(Ordering::Relaxed),
             segments: self.segments.load(Ordering::Relaxed),
-            held,
+            size,
             slowest_group: Duration::from_micros(self.slowest_group.load(Ordering::Relaxed)),
-            call_under_way: began.map(|began| Duration::from_micros(now().saturating_sub(began))),
+            pending_io: started.map(|started| Duration::from_micros(now_micros().saturating_sub(started))),
             waiting_for_space: self.waiting_for_space.load(Ordering::Relaxed),
         }
     }

@@ -11,7 +11,7 @@ const MIB: u64 = 1 << 20;
 
 /// How the log uses disk and memory.
 #[derive(Clone)]
-pub struct Options {
+pub struct WalOptions {
     /// The size of a prepared segment, in bytes.
     pub segment_bytes: u64,
     /// The size of a segment that a caller waits for: the very first one, and one needed before the next was prepared. It is zeroed
@@ -32,7 +32,7 @@ pub struct Options {
     pub on_fatal: Arc<dyn Fn(io::Error) + Send + Sync>,
 }
 
-impl Default for Options {
+impl Default for WalOptions {
     fn default() -> Self {
         Self {
             segment_bytes: 64 * MIB,
@@ -47,14 +47,14 @@ impl Default for Options {
     }
 }
 
-impl Options {
+impl WalOptions {
     pub(super) fn validate(&self) -> Result<(), OpenError> {
         for (option, found) in [
             ("segment_bytes", self.segment_bytes),
             ("first_segment_bytes", self.first_segment_bytes),
         ] {
-            if found < segment::MINIMUM_BYTES || found > u64::from(u32::MAX) {
-                return Err(OpenError::Option {
+            if found < segment::MIN_BYTES || found > u64::from(u32::MAX) {
+                return Err(OpenError::InvalidOption {
                     option,
                     found,
                     remedy: "16384 to 4294967295 bytes",
@@ -62,7 +62,7 @@ impl Options {
             }
         }
         if self.group_bytes == 0 {
-            return Err(OpenError::Option {
+            return Err(OpenError::InvalidOption {
                 option: "group_bytes",
                 found: 0,
                 remedy: "at least 1 byte",

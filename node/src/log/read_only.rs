@@ -3,20 +3,20 @@
 use std::io;
 use std::path::Path;
 
-use super::disk::Directory;
+use super::disk::RealDisk;
 use super::entry::{Entry, LogId, Vote};
+use super::entry_table::LogSize;
 use super::error::OpenError;
 use super::record::{Frame, Salt};
 use super::recovery;
 use super::replay::Replay;
-use super::segment::Held;
-use super::table::Size;
+use super::segment::Segment;
 
 /// The contents that [`Wal::open`](super::Wal::open) would find in a directory. No process may write to it meanwhile.
 #[derive(Default)]
 pub struct ReadOnlyLog {
     replay: Replay,
-    segments: Vec<(Held, Salt)>,
+    segments: Vec<(Segment, Salt)>,
 }
 
 impl ReadOnlyLog {
@@ -25,38 +25,38 @@ impl ReadOnlyLog {
     /// # Errors
     /// As [`Wal::open`](super::Wal::open).
     pub fn open(directory: &Path) -> Result<Self, OpenError> {
-        let Some(found) = recovery::recover(&Directory::read_only(directory))? else {
+        let Some(recovered) = recovery::recover(&RealDisk::read_only(directory))? else {
             return Ok(Self::default());
         };
-        let segments = found.older.into_iter().chain([found.active]);
+        let segments = recovered.older.into_iter().chain([recovered.active]);
         Ok(Self {
-            replay: found.replay,
-            segments: segments.map(|held| (held, found.salt)).collect(),
+            replay: recovered.replay,
+            segments: segments.map(|segment| (segment, recovered.salt)).collect(),
         })
     }
 
     /// The last vote saved.
     pub fn vote(&self) -> Option<Vote> {
-        self.replay.standing.vote
+        self.replay.meta.vote
     }
 
     /// The last commit index saved.
     pub fn committed(&self) -> Option<LogId> {
-        self.replay.standing.committed
+        self.replay.meta.committed
     }
 
     /// The last entry, or the last purged one if the log holds none.
     pub fn last(&self) -> Option<LogId> {
-        self.replay.standing.last
+        self.replay.meta.last
     }
 
     /// The last purged entry.
     pub fn purged(&self) -> Option<LogId> {
-        self.replay.standing.purged
+        self.replay.meta.purged
     }
 
     /// Number and bytes of its entries.
-    pub fn size(&self) -> Size {
+    pub fn size(&self) -> LogSize {
         self.replay.table.size_from(0)
     }
 
@@ -67,11 +67,11 @@ impl ReadOnlyLog {
 
     fn read(&self, index: u64) -> io::Result<Entry> {
         let unreadable = || io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} is unreadable"));
-        let place = self.replay.table.get(index).ok_or_else(unreadable)?;
-        let segment = self.segments.iter().find(|(held, _)| held.sequence == place.segment);
-        let (held, salt) = segment.ok_or_else(unreadable)?;
-        let mut bytes = vec![0; place.length as usize];
-        held.file.read_at(&mut bytes, place.offset.into())?;
+        let location = self.replay.table.get(index).ok_or_else(unreadable)?;
+        let matching = self.segments.iter().find(|(segment, _)| segment.sequence == location.segment);
+        let (segment, salt) = matching.ok_or_else(unreadable)?;
+        let mut bytes = vec![0; location.length as usize];
+        segment.file.read_at(&mut bytes, location.offset.into())?;
         Frame::read(&bytes, salt).and_then(|frame| frame.entry()).ok_or_else(unreadable)
     }
 }

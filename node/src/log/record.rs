@@ -7,19 +7,19 @@
 
 use bytes::Bytes;
 
-use super::codec::{Fields, put_log_id, put_optional_log_id, put_vote};
+use super::codec::{FieldReader, put_log_id, put_optional_log_id, put_vote};
 use super::entry::{Entry, LogId, Vote};
 
 /// Bytes before the body.
-pub(super) const HEAD: usize = 17;
+pub(super) const HEADER_BYTES: usize = 17;
 /// Bytes of an entry's record without its payload.
-pub(super) const ENTRY_HEAD: usize = HEAD + 24;
+pub(super) const ENTRY_HEADER_BYTES: usize = HEADER_BYTES + 24;
 /// `len` of a record with an empty body: group and kind.
-const LEAST: u32 = 9;
+const MIN_LENGTH: u32 = 9;
 /// The bit of the kind byte that closes a group.
-pub(super) const CLOSES: u8 = 0x80;
+pub(super) const LAST_IN_GROUP: u8 = 0x80;
 /// Where the kind byte stands.
-pub(super) const KIND_AT: usize = 16;
+pub(super) const KIND_OFFSET: usize = 16;
 
 const ENTRY: u8 = 1;
 const VOTE: u8 = 2;
@@ -83,7 +83,7 @@ impl<'a> Record<'a> {
     }
 
     /// Appends the record with its length but without its checksum: [`seal`] adds that once the group is complete.
-    pub(super) fn put(&self, out: &mut Vec<u8>, group: u64) {
+    pub(super) fn encode(&self, out: &mut Vec<u8>, group: u64) {
         let start = out.len();
         out.extend_from_slice(&[0; 8]);
         out.extend_from_slice(&group.to_le_bytes());
@@ -116,7 +116,7 @@ pub(super) fn seal(bytes: &mut [u8], salt: &Salt) {
 /// A record whose checksum holds.
 pub(super) struct Frame<'a> {
     pub(super) group: u64,
-    pub(super) closes: bool,
+    pub(super) is_last: bool,
     /// Bytes of the whole record.
     pub(super) length: usize,
     kind: u8,
@@ -126,32 +126,32 @@ pub(super) struct Frame<'a> {
 impl<'a> Frame<'a> {
     /// The record at the start of `bytes`; `None` unless one stands there, whole.
     pub(super) fn read(bytes: &'a [u8], salt: &Salt) -> Option<Self> {
-        let mut fields = Fields(bytes);
+        let mut fields = FieldReader(bytes);
         let length_bytes = fields.array::<4>()?;
         let length = u32::from_le_bytes(length_bytes);
         let checksum = fields.u32()?;
-        if length < LEAST {
+        if length < MIN_LENGTH {
             return None;
         }
         let covered = fields.rest().get(..usize::try_from(length).ok()?)?;
         if salt.checksum([&length_bytes, covered]) != checksum {
             return None;
         }
-        let mut fields = Fields(covered);
+        let mut fields = FieldReader(covered);
         let group = fields.u64()?;
         let kind = fields.u8()?;
         Some(Self {
             group,
-            closes: kind & CLOSES != 0,
+            is_last: kind & LAST_IN_GROUP != 0,
             length: covered.len() + 8,
-            kind: kind & !CLOSES,
+            kind: kind & !LAST_IN_GROUP,
             body: fields.rest(),
         })
     }
 
     /// What it says; `None` if its kind or its body is not of this format.
     pub(super) fn record(&self) -> Option<Record<'a>> {
-        let mut fields = Fields(self.body);
+        let mut fields = FieldReader(self.body);
         let record = match self.kind {
             ENTRY => {
                 return Some(Record::Entry {
@@ -182,16 +182,16 @@ impl<'a> Frame<'a> {
 
 /// Every whole record at any byte of `bytes` whose group is at least `group`: its offset, group and length. Cheap on zeros and on
 /// an older life of the segment, because a checksum is computed only where kind and group are plausible.
-pub(super) fn find_from<'a>(bytes: &'a [u8], salt: &'a Salt, group: u64) -> impl Iterator<Item = (usize, Frame<'a>)> {
+pub(super) fn find_frames<'a>(bytes: &'a [u8], salt: &'a Salt, group: u64) -> impl Iterator<Item = (usize, Frame<'a>)> {
     // Groups are numbered one by one: a number far above is noise.
-    let newest = group.saturating_add(u64::from(u32::MAX));
-    bytes.windows(HEAD).enumerate().filter_map(move |(offset, head)| {
+    let max_group = group.saturating_add(u64::from(u32::MAX));
+    bytes.windows(HEADER_BYTES).enumerate().filter_map(move |(offset, head)| {
         let (&kind, front) = head.split_last()?;
-        if !(ENTRY..=PURGE).contains(&(kind & !CLOSES)) {
+        if !(ENTRY..=PURGE).contains(&(kind & !LAST_IN_GROUP)) {
             return None;
         }
         let number = u64::from_le_bytes(*front.last_chunk::<8>()?);
-        if number < group || number > newest {
+        if number < group || number > max_group {
             return None;
         }
         Some((offset, Frame::read(bytes.get(offset..)?, salt)?))

@@ -11,44 +11,44 @@ use std::io;
 use std::sync::Arc;
 
 use super::disk::{Disk, File};
+use super::entry_table::EntryLocation;
 use super::error::OpenError;
-use super::record::{Frame, Salt, find_from};
+use super::record::{Frame, Salt, find_frames};
 use super::replay::Replay;
-use super::segment::{self, BadHeader, DATA_AT, FORMAT, Header, Held, Mark, Name, Slot};
-use super::table::Place;
+use super::segment::{self, DATA_OFFSET, FORMAT, FileKind, HeaderError, Mark, MarkSlot, Segment, SegmentHeader};
 
 /// A log as it was found.
-pub(super) struct Recovered {
+pub(super) struct RecoveredLog {
     pub(super) replay: Replay,
     pub(super) salt: Salt,
     /// Oldest first, without the last.
-    pub(super) older: Vec<Held>,
-    pub(super) active: Held,
+    pub(super) older: Vec<Segment>,
+    pub(super) active: Segment,
     /// Where the next group goes in it.
     pub(super) end: u64,
     /// Remains of a torn group stand before this offset.
-    pub(super) remains_until: u64,
+    pub(super) torn_end: u64,
     /// The newest mark, and its slot.
-    pub(super) slot: Slot,
+    pub(super) slot: MarkSlot,
     pub(super) mark: Mark,
     /// Purged segments that a crash left behind.
     pub(super) stale: Vec<u64>,
 }
 
 /// Reads the log; `None` if the directory holds no segment.
-pub(super) fn recover(disk: &dyn Disk) -> Result<Option<Recovered>, OpenError> {
-    let mut sequences = sequences(disk)?;
+pub(super) fn recover(disk: &dyn Disk) -> Result<Option<RecoveredLog>, OpenError> {
+    let mut sequences = list_segments(disk)?;
     // Purged segments are retired oldest first, but a power cut may keep an older name and lose a younger one. What stands before a
     // gap must be purged; `Replay::finish` fails if it is not.
     let gap = sequences
         .windows(2)
         .rposition(|pair| matches!(*pair, [older, newer] if older + 1 != newer));
-    let run = sequences.split_off(gap.map_or(0, |gap| gap + 1));
+    let live = sequences.split_off(gap.map_or(0, |gap| gap + 1));
     let stale = sequences;
 
-    let mut opened = Vec::with_capacity(run.len());
-    for sequence in run {
-        opened.push(Opened::open(disk, sequence, opened.first())?);
+    let mut opened = Vec::with_capacity(live.len());
+    for sequence in live {
+        opened.push(OpenedSegment::open(disk, sequence, opened.first())?);
     }
     let Some(last) = opened.pop() else { return Ok(None) };
     let salt = last.header.salt;
@@ -57,56 +57,56 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<Recovered>, OpenError> {
     let mut rest = opened.into_iter().peekable();
     while let Some(current) = rest.next() {
         let bound = rest.peek().unwrap_or(&last).header.group;
-        let reached = read_groups(disk, &current, &mut replay, bound)?;
+        let scan = read_groups(disk, &current, &mut replay, bound)?;
         if replay.group != bound {
-            let found = format!(
+            let reason = format!(
                 "group {} is unreadable, and the next segment begins after group {bound}",
                 replay.group + 1
             );
-            return Err(damaged(disk, current.sequence, reached.unreadable, found));
+            return Err(damaged(disk, current.sequence, scan.stopped_at, reason));
         }
-        older.push(current.held(replay.highest));
+        older.push(current.into_segment(replay.max_index));
     }
 
-    let Reached { bytes, end, unreadable } = read_groups(disk, &last, &mut replay, u64::MAX)?;
-    let damaged = |offset, found| Err(damaged(disk, last.sequence, offset, found));
-    let mut remains_until = end;
-    for (offset, frame) in find_from(bytes.get(end..).unwrap_or_default(), &salt, replay.group + 1) {
+    let SegmentScan { bytes, end, stopped_at } = read_groups(disk, &last, &mut replay, u64::MAX)?;
+    let damaged = |offset, reason| Err(damaged(disk, last.sequence, offset, reason));
+    let mut torn_end = end;
+    for (offset, frame) in find_frames(bytes.get(end..).unwrap_or_default(), &salt, replay.group + 1) {
         if frame.group > replay.group + 1 {
-            let found = format!(
+            let reason = format!(
                 "group {} is unreadable, but group {} stands behind it at byte {}",
                 replay.group + 1,
                 frame.group,
                 end + offset
             );
-            return damaged(unreadable, found);
+            return damaged(stopped_at, reason);
         }
-        remains_until = remains_until.max(end + offset + frame.length);
+        torn_end = torn_end.max(end + offset + frame.length);
     }
-    let Some((slot, mark)) = Slot::newest(&bytes, &salt) else {
-        return damaged(Slot::First.offset(), "neither mark is readable".to_owned());
+    let Some((slot, mark)) = MarkSlot::newest(&bytes, &salt) else {
+        return damaged(MarkSlot::First.offset(), "neither mark is readable".to_owned());
     };
-    if let Err(found) = replay.finish() {
-        return damaged(end as u64, found);
+    if let Err(reason) = replay.finish() {
+        return damaged(end as u64, reason);
     }
     if mark.sealed {
         let next = segment::name(last.sequence + 1);
         return damaged(slot.offset(), format!("the log goes on in {next}, which is missing"));
     }
-    if replay.group < mark.group || (replay.group == mark.group && replay.standing.last != mark.last) {
-        let found = format!(
+    if replay.group < mark.group || (replay.group == mark.group && replay.meta.last != mark.last) {
+        let reason = format!(
             "the log ends with group {} (last entry {:?}), but the mark says that group {} was durable (last entry {:?})",
-            replay.group, replay.standing.last, mark.group, mark.last
+            replay.group, replay.meta.last, mark.group, mark.last
         );
-        return damaged(unreadable, found);
+        return damaged(stopped_at, reason);
     }
-    Ok(Some(Recovered {
-        active: last.held(replay.highest),
+    Ok(Some(RecoveredLog {
+        active: last.into_segment(replay.max_index),
         replay,
         salt,
         older,
         end: end as u64,
-        remains_until: remains_until as u64,
+        torn_end: torn_end as u64,
         slot,
         mark,
         stale,
@@ -114,60 +114,60 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<Recovered>, OpenError> {
 }
 
 /// The numbers of the directory's segments, oldest first.
-pub(super) fn sequences(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
-    let names = disk.names().map_err(failed(disk, "list", ""))?;
+pub(super) fn list_segments(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
+    let names = disk.list().map_err(io_error(disk, "list", ""))?;
     let mut sequences: Vec<u64> = names
         .iter()
-        .filter_map(|name| match Name::parse(name) {
-            Name::Segment(sequence) => Some(sequence),
-            Name::Spare(_) | Name::Unfinished | Name::Foreign => None,
+        .filter_map(|name| match FileKind::parse(name) {
+            FileKind::Segment(sequence) => Some(sequence),
+            FileKind::Spare(_) | FileKind::Temp | FileKind::Unknown => None,
         })
         .collect();
     sequences.sort_unstable();
     Ok(sequences)
 }
 
-pub(super) fn failed(disk: &dyn Disk, action: &'static str, name: &str) -> impl FnOnce(io::Error) -> OpenError {
+pub(super) fn io_error(disk: &dyn Disk, action: &'static str, name: &str) -> impl FnOnce(io::Error) -> OpenError {
     move |source| OpenError::Io {
         action,
-        file: disk.describe(name),
+        file: disk.display_path(name),
         source,
     }
 }
 
-fn damaged(disk: &dyn Disk, sequence: u64, offset: u64, found: impl Into<String>) -> OpenError {
+fn damaged(disk: &dyn Disk, sequence: u64, offset: u64, reason: impl Into<String>) -> OpenError {
     OpenError::Damaged {
-        file: disk.describe(&segment::name(sequence)),
+        file: disk.display_path(&segment::name(sequence)),
         offset,
-        found: found.into(),
+        reason: reason.into(),
     }
 }
 
 /// A segment whose header has been read.
-pub(super) struct Opened {
+pub(super) struct OpenedSegment {
     pub(super) sequence: u64,
-    pub(super) header: Header,
+    pub(super) header: SegmentHeader,
     length: u64,
     pub(super) file: Arc<dyn File>,
 }
 
-impl Opened {
+impl OpenedSegment {
     pub(super) fn open(disk: &dyn Disk, sequence: u64, oldest: Option<&Self>) -> Result<Self, OpenError> {
         let name = segment::name(sequence);
-        let file = disk.open(&name).map_err(failed(disk, "open", &name))?;
-        let length = file.length().map_err(failed(disk, "read the length of", &name))?;
-        let mut start = vec![0; usize::try_from(length.min(DATA_AT)).unwrap_or_default()];
-        file.read_at(&mut start, 0).map_err(failed(disk, "read", &name))?;
-        let header = match Header::read(&start) {
+        let file = disk.open(&name).map_err(io_error(disk, "open", &name))?;
+        let length = file.length().map_err(io_error(disk, "read the length of", &name))?;
+        let mut start = vec![0; usize::try_from(length.min(DATA_OFFSET)).unwrap_or_default()];
+        file.read_at(&mut start, 0).map_err(io_error(disk, "read", &name))?;
+        let header = match SegmentHeader::read(&start) {
             Ok(header) => header,
-            Err(BadHeader::Newer(found)) => {
+            Err(HeaderError::NewerFormat(found)) => {
                 return Err(OpenError::NewerFormat {
-                    file: disk.describe(&name),
+                    file: disk.display_path(&name),
                     found,
                     supported: FORMAT,
                 });
             }
-            Err(BadHeader::Damaged(found)) => return Err(damaged(disk, sequence, 0, found)),
+            Err(HeaderError::Damaged(found)) => return Err(damaged(disk, sequence, 0, found)),
         };
         if header.sequence != sequence {
             let found = format!("the header belongs to segment {}", header.sequence);
@@ -177,7 +177,7 @@ impl Opened {
             let found = "the segment belongs to another log (its salt differs)";
             return Err(damaged(disk, sequence, 0, found));
         }
-        if length < DATA_AT {
+        if length < DATA_OFFSET {
             return Err(damaged(disk, sequence, length, "the file ends before its records begin"));
         }
         Ok(Self {
@@ -191,59 +191,59 @@ impl Opened {
     pub(super) fn read(&self, disk: &dyn Disk) -> Result<Vec<u8>, OpenError> {
         let mut bytes = vec![0; usize::try_from(self.length.min(self.header.capacity)).unwrap_or_default()];
         let name = segment::name(self.sequence);
-        self.file.read_at(&mut bytes, 0).map_err(failed(disk, "read", &name))?;
+        self.file.read_at(&mut bytes, 0).map_err(io_error(disk, "read", &name))?;
         Ok(bytes)
     }
 
-    fn held(self, highest: Option<u64>) -> Held {
-        Held {
+    fn into_segment(self, max_index: Option<u64>) -> Segment {
+        Segment {
             sequence: self.sequence,
             capacity: self.header.capacity,
-            highest,
+            max_index,
             file: self.file,
         }
     }
 }
 
 /// How far a segment's groups can be read.
-struct Reached {
+struct SegmentScan {
     bytes: Vec<u8>,
     /// The end of the last whole group.
     end: usize,
     /// The first byte that is no record of the next group.
-    unreadable: u64,
+    stopped_at: u64,
 }
 
 /// Applies whole groups, one after the other, until `bound` or until the next one is not all there.
-fn read_groups(disk: &dyn Disk, segment: &Opened, replay: &mut Replay, bound: u64) -> Result<Reached, OpenError> {
-    let damaged = |offset, found| damaged(disk, segment.sequence, offset, found);
-    replay.enter(&segment.header).map_err(|found| damaged(0, found))?;
+fn read_groups(disk: &dyn Disk, segment: &OpenedSegment, replay: &mut Replay, bound: u64) -> Result<SegmentScan, OpenError> {
+    let damaged = |offset, reason| damaged(disk, segment.sequence, offset, reason);
+    replay.enter_segment(&segment.header).map_err(|reason| damaged(0, reason))?;
     let bytes = segment.read(disk)?;
-    let mut end = DATA_AT as usize;
-    let mut at = end;
-    let mut waiting = Vec::new();
+    let mut end = DATA_OFFSET as usize;
+    let mut pos = end;
+    let mut pending = Vec::new();
     while replay.group < bound
-        && let Some(frame) = bytes.get(at..).and_then(|bytes| Frame::read(bytes, &segment.header.salt))
+        && let Some(frame) = bytes.get(pos..).and_then(|bytes| Frame::read(bytes, &segment.header.salt))
         && frame.group == replay.group + 1
     {
-        let place = Place::at(segment.sequence, at as u64, frame.length, 0);
-        let (Some(record), Some(place)) = (frame.record(), place) else {
+        let location = EntryLocation::new(segment.sequence, pos as u64, frame.length, 0);
+        let (Some(record), Some(location)) = (frame.record(), location) else {
             return Err(damaged(
-                at as u64,
+                pos as u64,
                 "a record passes its checksum but is of no known kind".to_owned(),
             ));
         };
-        waiting.push((record, place));
-        at += frame.length;
-        if frame.closes {
-            for (record, place) in waiting.drain(..) {
-                let applied = replay.apply(&record, place);
-                applied.map_err(|found| damaged(place.offset.into(), found))?;
+        pending.push((record, location));
+        pos += frame.length;
+        if frame.is_last {
+            for (record, location) in pending.drain(..) {
+                let applied = replay.apply(&record, location);
+                applied.map_err(|reason| damaged(location.offset.into(), reason))?;
             }
             replay.group += 1;
-            end = at;
+            end = pos;
         }
     }
-    let unreadable = at as u64;
-    Ok(Reached { bytes, end, unreadable })
+    let stopped_at = pos as u64;
+    Ok(SegmentScan { bytes, end, stopped_at })
 }

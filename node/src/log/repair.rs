@@ -4,27 +4,27 @@
 use std::io;
 
 use super::disk::{Disk, File};
-use super::recovery::Recovered;
-use super::segment::{self, DATA_AT};
+use super::recovery::RecoveredLog;
+use super::segment::{self, DATA_OFFSET};
 
 /// Zeros are written a page at a time. The kernel keeps what one call writes as one large folio, and each small group written into it later
 /// would cost a walk over all of the folio's blocks, in the write and again in the flush.
-const CHUNK: usize = 4 << 10;
+const CHUNK_BYTES: usize = 4 << 10;
 /// Zeroing flushes this often, so that the device's queue stays short for the log beside it.
-const FLUSH_EVERY: u64 = 4 << 20;
+const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
 
 /// Overwrites `from..until` with zeros and flushes them.
 pub(super) fn zero(file: &dyn File, from: u64, until: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from(until.saturating_sub(from)).unwrap_or(CHUNK).min(CHUNK)];
-    let mut at = from;
+    let zeros = vec![0; usize::try_from(until.saturating_sub(from)).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+    let mut offset = from;
     let mut flushed = from;
-    while at < until {
-        let length = zeros.len().min(usize::try_from(until - at).unwrap_or(CHUNK));
-        file.write_at(zeros.get(..length).unwrap_or_default(), at)?;
-        at += length as u64;
-        if at - flushed >= FLUSH_EVERY {
+    while offset < until {
+        let length = zeros.len().min(usize::try_from(until - offset).unwrap_or(CHUNK_BYTES));
+        file.write_at(zeros.get(..length).unwrap_or_default(), offset)?;
+        offset += length as u64;
+        if offset - flushed >= FLUSH_INTERVAL_BYTES {
             file.flush()?;
-            flushed = at;
+            flushed = offset;
         }
     }
     file.flush()
@@ -34,26 +34,26 @@ pub(super) fn zero(file: &dyn File, from: u64, until: u64) -> io::Result<()> {
 ///
 /// What was read may so far be in the page cache only (a process that was killed, not a machine that lost power). Raft will rely on
 /// all of it, so it must be on disk, and below the mark, before the first answer.
-pub(super) fn settle(disk: &dyn Disk, found: &mut Recovered) -> io::Result<()> {
-    for sequence in found.stale.drain(..) {
+pub(super) fn repair(disk: &dyn Disk, log: &mut RecoveredLog) -> io::Result<()> {
+    for sequence in log.stale.drain(..) {
         disk.remove(&segment::name(sequence))?;
     }
-    let file = &found.active.file;
+    let file = &log.active.file;
     let length = file.length()?;
-    if length < found.active.capacity {
-        zero(file.as_ref(), length, found.active.capacity)?;
+    if length < log.active.capacity {
+        zero(file.as_ref(), length, log.active.capacity)?;
     }
-    if found.remains_until > found.end {
-        zero(file.as_ref(), found.end, found.remains_until.min(found.active.capacity))?;
+    if log.torn_end > log.end {
+        zero(file.as_ref(), log.end, log.torn_end.min(log.active.capacity))?;
     }
     file.flush()?;
-    disk.flush_names()?;
-    if found.mark.group < found.replay.group {
-        let mark = found.replay.standing.mark(found.replay.group);
-        found.slot = found.slot.other();
-        file.write_at(&mark.bytes(&found.salt), found.slot.offset())?;
+    disk.flush_dir()?;
+    if log.mark.group < log.replay.group {
+        let mark = log.replay.meta.mark(log.replay.group);
+        log.slot = log.slot.other();
+        file.write_at(&mark.encode(&log.salt), log.slot.offset())?;
         file.flush()?;
     }
-    debug_assert!(found.end >= DATA_AT, "records never stand in the header");
+    debug_assert!(log.end >= DATA_OFFSET, "records never stand in the header");
     Ok(())
 }

@@ -2,49 +2,49 @@
 //! entry, or why they don't fit together. Absent: the disk, and where a group ends (`recovery`).
 
 use super::entry::LogId;
+use super::entry_table::{EntryLocation, EntryTable};
 use super::record::Record;
-use super::segment::{Header, Standing};
-use super::table::{Place, Table};
+use super::segment::{LogMeta, SegmentHeader};
 
 /// The log as far as it has been read; by default, a new one.
 #[derive(Default)]
 pub(super) struct Replay {
-    pub(super) standing: Standing,
+    pub(super) meta: LogMeta,
     /// The last whole group.
     pub(super) group: u64,
-    pub(super) table: Table,
+    pub(super) table: EntryTable,
     /// The highest entry index written to the segment being read.
-    pub(super) highest: Option<u64>,
+    pub(super) max_index: Option<u64>,
     /// The first index that the oldest segment can vouch for.
-    begins: u64,
+    first_index: u64,
 }
 
 impl Replay {
     /// Begins with the oldest segment.
-    pub(super) fn start(header: &Header) -> Self {
+    pub(super) fn start(header: &SegmentHeader) -> Self {
         let last = header.first_index.checked_sub(1).map(|index| match header.purged {
             Some(purged) if purged.index == index => purged,
             // The entry stood in a segment that is gone, so a purge must follow that covers it and names its own id.
             _ => LogId { term: 0, leader: 0, index },
         });
-        let standing = Standing {
+        let meta = LogMeta {
             vote: header.vote,
             committed: header.committed,
             purged: header.purged,
             last,
         };
         Self {
-            standing,
+            meta,
             group: header.group,
-            begins: header.first_index,
+            first_index: header.first_index,
             ..Self::default()
         }
     }
 
     /// Goes on with the next segment, whose header must agree with what has been read.
-    pub(super) fn enter(&mut self, header: &Header) -> Result<(), String> {
-        self.highest = None;
-        let expected = (self.standing.vote, self.standing.purged, self.standing.next_index().unwrap_or(0));
+    pub(super) fn enter_segment(&mut self, header: &SegmentHeader) -> Result<(), String> {
+        self.max_index = None;
+        let expected = (self.meta.vote, self.meta.purged, self.meta.next_index().unwrap_or(0));
         let found = (header.vote, header.purged, header.first_index);
         if expected != found {
             return Err(format!(
@@ -55,8 +55,8 @@ impl Replay {
     }
 
     /// Takes in one record of a whole group.
-    pub(super) fn apply(&mut self, record: &Record<'_>, place: Place) -> Result<(), String> {
-        let last = self.standing.last;
+    pub(super) fn apply(&mut self, record: &Record<'_>, location: EntryLocation) -> Result<(), String> {
+        let last = self.meta.last;
         match *record {
             Record::Entry { id, .. } => {
                 if let Some(last) = last
@@ -64,43 +64,43 @@ impl Replay {
                 {
                     return Err(format!("entry {id} follows entry {last}"));
                 }
-                self.table.push(id.index, place);
-                self.highest = self.highest.max(Some(id.index));
+                self.table.push(id.index, location);
+                self.max_index = self.max_index.max(Some(id.index));
             }
             Record::Truncate(after) => {
                 if after.map(|id| id.index) > last.map(|last| last.index) {
                     return Err(format!("a truncation keeps entries up to {after:?}, but the last one is {last:?}"));
                 }
-                self.table.cut_from(after.map_or(0, |id| id.index + 1));
+                self.table.truncate_from(after.map_or(0, |id| id.index + 1));
             }
-            Record::Purge(upto) => self.table.drop_through(upto.index),
+            Record::Purge(upto) => self.table.purge_through(upto.index),
             Record::Vote(_) | Record::Committed(_) => {}
         }
-        self.standing.apply(record);
+        self.meta.apply(record);
         Ok(())
     }
 
     /// Checks that nothing between the purged entries and the last one is missing.
     pub(super) fn finish(&mut self) -> Result<(), String> {
-        let Standing { purged, last, .. } = self.standing;
-        let held_from = if self.table.is_empty() {
+        let LogMeta { purged, last, .. } = self.meta;
+        let present_from = if self.table.is_empty() {
             last.map_or(0, |last| last.index + 1)
         } else {
             self.table.first()
         };
         let needed_from = match purged {
             Some(purged) => purged.index + 1,
-            None if self.begins == 0 => held_from,
+            None if self.first_index == 0 => present_from,
             None => 0,
         };
-        if held_from > needed_from {
+        if present_from > needed_from {
             return Err(format!(
                 "entries {needed_from} to {} are missing: an older segment file is gone",
-                held_from - 1
+                present_from - 1
             ));
         }
-        let held = |committed: &LogId| last.is_some_and(|last| committed.index <= last.index);
-        self.standing.committed = self.standing.committed.filter(held);
+        let is_present = |committed: &LogId| last.is_some_and(|last| committed.index <= last.index);
+        self.meta.committed = self.meta.committed.filter(is_present);
         Ok(())
     }
 }

@@ -5,28 +5,28 @@
 
 use std::sync::Arc;
 
-use super::codec::{Fields, put_optional_log_id, put_optional_vote};
+use super::codec::{FieldReader, put_optional_log_id, put_optional_vote};
 use super::disk::File;
 use super::entry::{LogId, Vote};
 use super::record::{Record, Salt};
 
 /// Where records begin.
-pub(super) const DATA_AT: u64 = 12 * 1024;
+pub(super) const DATA_OFFSET: u64 = 12 * 1024;
 /// The smallest segment that leaves room for records.
-pub(super) const MINIMUM_BYTES: u64 = 16 * 1024;
+pub(super) const MIN_BYTES: u64 = 16 * 1024;
 /// The format that this build writes, and the newest it reads.
 pub(super) const FORMAT: u32 = 1;
 
-const BLOCK: usize = 4096;
+const BLOCK_BYTES: usize = 4096;
 pub(super) const MAGIC: [u8; 8] = *b"kvfl-wal";
 /// Magic and checksum: what every format has in front.
-const PREFIX: usize = 12;
-const HEADER: usize = 136;
+const PREFIX_BYTES: usize = 12;
+const HEADER_BYTES: usize = 136;
 const SEALED: u8 = 1;
 
 const SEGMENT_SUFFIX: &str = ".seg";
 const SPARE_SUFFIX: &str = ".spare";
-const UNFINISHED_SUFFIX: &str = ".tmp";
+const TEMP_SUFFIX: &str = ".tmp";
 
 /// The name of the segment with this sequence number.
 pub(super) fn name(sequence: u64) -> String {
@@ -39,20 +39,20 @@ pub(super) fn spare_name(number: u64) -> String {
 }
 
 /// The name of a file that is still being zeroed.
-pub(super) fn unfinished_name(number: u64) -> String {
-    format!("prepare-{number}{UNFINISHED_SUFFIX}")
+pub(super) fn temp_name(number: u64) -> String {
+    format!("prepare-{number}{TEMP_SUFFIX}")
 }
 
 /// What a file name in the log's directory stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Name {
+pub(super) enum FileKind {
     Segment(u64),
     Spare(u64),
-    Unfinished,
-    Foreign,
+    Temp,
+    Unknown,
 }
 
-impl Name {
+impl FileKind {
     pub(super) fn parse(name: &str) -> Self {
         let number = |suffix| {
             name.strip_suffix(suffix)
@@ -63,26 +63,26 @@ impl Name {
             Self::Segment(sequence)
         } else if let Some(number) = number(SPARE_SUFFIX) {
             Self::Spare(number)
-        } else if name.ends_with(UNFINISHED_SUFFIX) {
-            Self::Unfinished
+        } else if name.ends_with(TEMP_SUFFIX) {
+            Self::Temp
         } else {
-            Self::Foreign
+            Self::Unknown
         }
     }
 }
 
 /// A segment that the log holds.
-pub(super) struct Held {
+pub(super) struct Segment {
     pub(super) sequence: u64,
     pub(super) capacity: u64,
     /// The highest entry index ever written to it.
-    pub(super) highest: Option<u64>,
+    pub(super) max_index: Option<u64>,
     pub(super) file: Arc<dyn File>,
 }
 
 /// What held when a group ended; a segment's header repeats it, so that older segments can go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Standing {
+pub(super) struct LogMeta {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
@@ -90,7 +90,7 @@ pub(super) struct Standing {
     pub(super) last: Option<LogId>,
 }
 
-impl Standing {
+impl LogMeta {
     /// The index that the next entry must have; `None` when the log never held one.
     pub(super) fn next_index(&self) -> Option<u64> {
         self.last.map(|last| last.index + 1)
@@ -122,7 +122,7 @@ impl Standing {
 
 /// The first block of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct SegmentHeader {
     /// The length of the file.
     pub(super) capacity: u64,
     pub(super) sequence: u64,
@@ -138,19 +138,19 @@ pub(super) struct Header {
 
 /// Why a header is not one.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum BadHeader {
+pub(super) enum HeaderError {
     /// Its checksum holds, but its format is newer.
-    Newer(u32),
+    NewerFormat(u32),
     /// What is wrong with it.
     Damaged(&'static str),
 }
 
-impl Header {
-    pub(super) fn bytes(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEADER);
+impl SegmentHeader {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(HEADER_BYTES);
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&[0; 4]);
-        out.extend_from_slice(&(HEADER as u32).to_le_bytes());
+        out.extend_from_slice(&(HEADER_BYTES as u32).to_le_bytes());
         out.extend_from_slice(&FORMAT.to_le_bytes());
         out.extend_from_slice(&self.capacity.to_le_bytes());
         out.extend_from_slice(&self.sequence.to_le_bytes());
@@ -160,37 +160,37 @@ impl Header {
         put_optional_log_id(&mut out, self.purged);
         put_optional_vote(&mut out, self.vote);
         put_optional_log_id(&mut out, self.committed);
-        let checksum = crc32c::crc32c(out.get(PREFIX..).unwrap_or_default());
-        if let Some(field) = out.get_mut(MAGIC.len()..PREFIX) {
+        let checksum = crc32c::crc32c(out.get(PREFIX_BYTES..).unwrap_or_default());
+        if let Some(field) = out.get_mut(MAGIC.len()..PREFIX_BYTES) {
             field.copy_from_slice(&checksum.to_le_bytes());
         }
         out
     }
 
     /// Reads the header at the start of `bytes`, which hold at least a whole block or all there is.
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, BadHeader> {
-        let mut fields = Fields(bytes);
+    pub(super) fn read(bytes: &[u8]) -> Result<Self, HeaderError> {
+        let mut fields = FieldReader(bytes);
         if fields.array() != Some(MAGIC) {
-            return Err(BadHeader::Damaged("the header does not begin with the log's magic bytes"));
+            return Err(HeaderError::Damaged("the header does not begin with the log's magic bytes"));
         }
-        let short = || BadHeader::Damaged("the header is cut short");
+        let short = || HeaderError::Damaged("the header is cut short");
         let checksum = fields.u32().ok_or_else(short)?;
         let length = fields.u32().ok_or_else(short)?;
         let covered = usize::try_from(length)
             .ok()
-            .filter(|length| *length <= BLOCK)
-            .and_then(|length| bytes.get(PREFIX..length));
+            .filter(|length| *length <= BLOCK_BYTES)
+            .and_then(|length| bytes.get(PREFIX_BYTES..length));
         if covered.is_none_or(|covered| crc32c::crc32c(covered) != checksum) {
-            return Err(BadHeader::Damaged("the header fails its checksum"));
+            return Err(HeaderError::Damaged("the header fails its checksum"));
         }
         let format = fields.u32().ok_or_else(short)?;
         if format > FORMAT {
-            return Err(BadHeader::Newer(format));
+            return Err(HeaderError::NewerFormat(format));
         }
-        Self::read_fields(&mut fields).ok_or(BadHeader::Damaged("the header holds an impossible value"))
+        Self::read_fields(&mut fields).ok_or(HeaderError::Damaged("the header holds an impossible value"))
     }
 
-    fn read_fields(fields: &mut Fields<'_>) -> Option<Self> {
+    fn read_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
         let capacity = fields.u64()?;
         let sequence = fields.u64()?;
         let salt = Salt::new(fields.array()?);
@@ -225,7 +225,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    pub(super) fn bytes(&self, salt: &Salt) -> Vec<u8> {
+    pub(super) fn encode(&self, salt: &Salt) -> Vec<u8> {
         let mut out = Vec::with_capacity(38);
         out.extend_from_slice(&self.group.to_le_bytes());
         out.push(if self.sealed { SEALED } else { 0 });
@@ -237,10 +237,10 @@ impl Mark {
 
     pub(super) fn read(bytes: &[u8], salt: &Salt) -> Option<Self> {
         let (covered, rest) = bytes.split_at_checked(34)?;
-        if Fields(rest).u32()? != salt.checksum([b"mark", covered]) {
+        if FieldReader(rest).u32()? != salt.checksum([b"mark", covered]) {
             return None;
         }
-        let mut fields = Fields(covered);
+        let mut fields = FieldReader(covered);
         let group = fields.u64()?;
         let flags = fields.u8()?;
         Some(Self {
@@ -253,16 +253,16 @@ impl Mark {
 
 /// One of the two places for a mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Slot {
+pub(super) enum MarkSlot {
     First,
     Second,
 }
 
-impl Slot {
+impl MarkSlot {
     pub(super) fn offset(self) -> u64 {
         match self {
-            Self::First => BLOCK as u64,
-            Self::Second => 2 * BLOCK as u64,
+            Self::First => BLOCK_BYTES as u64,
+            Self::Second => 2 * BLOCK_BYTES as u64,
         }
     }
 
@@ -286,10 +286,10 @@ impl Slot {
 }
 
 /// Everything before the records of a new segment: header, first mark, and an empty second slot.
-pub(super) fn preamble(header: &Header, mark: &Mark) -> Vec<u8> {
-    let mut out = header.bytes();
-    out.resize(BLOCK, 0);
-    out.extend_from_slice(&mark.bytes(&header.salt));
-    out.resize(DATA_AT as usize, 0);
+pub(super) fn preamble(header: &SegmentHeader, mark: &Mark) -> Vec<u8> {
+    let mut out = header.encode();
+    out.resize(BLOCK_BYTES, 0);
+    out.extend_from_slice(&mark.encode(&header.salt));
+    out.resize(DATA_OFFSET as usize, 0);
     out
 }

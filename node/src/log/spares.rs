@@ -10,7 +10,7 @@ use super::{
     disk::{Disk, File},
     record::Salt,
     repair,
-    segment::{self, Header, Held, Name, Standing},
+    segment::{self, FileKind, LogMeta, Segment, SegmentHeader},
     state,
 };
 use crate::runtime::descriptors;
@@ -24,26 +24,26 @@ pub(super) struct Spare {
 
 impl Spare {
     /// Makes the file the segment that goes on after `group`, durably. Nothing refers to it before this returns.
-    pub(super) fn become_segment(self, disk: &dyn Disk, salt: Salt, sequence: u64, group: u64, standing: &Standing) -> io::Result<Held> {
+    pub(super) fn activate(self, disk: &dyn Disk, salt: Salt, sequence: u64, group: u64, meta: &LogMeta) -> io::Result<Segment> {
         let Self { name, file, capacity } = self;
-        let header = Header {
+        let header = SegmentHeader {
             capacity,
             sequence,
             salt,
             group,
-            first_index: standing.next_index().unwrap_or(0),
-            purged: standing.purged,
-            vote: standing.vote,
-            committed: standing.committed,
+            first_index: meta.next_index().unwrap_or(0),
+            purged: meta.purged,
+            vote: meta.vote,
+            committed: meta.committed,
         };
-        file.write_at(&segment::preamble(&header, &standing.mark(group)), 0)?;
+        file.write_at(&segment::preamble(&header, &meta.mark(group)), 0)?;
         file.flush()?;
         disk.rename(&name, &segment::name(sequence))?;
-        disk.flush_names()?;
-        Ok(Held {
+        disk.flush_dir()?;
+        Ok(Segment {
             sequence,
             capacity,
-            highest: None,
+            max_index: None,
             file,
         })
     }
@@ -51,18 +51,18 @@ impl Spare {
 
 /// Whether an error says that the volume, or this user's share of it, is full, or that no file can be opened at the moment: all of it passes, and
 /// nothing has been written by halves.
-pub(super) fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || descriptors::ran_out(error)
+pub(super) fn is_exhausted(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || descriptors::is_exhausted(error)
 }
 
 /// Zeroes a file of `capacity` bytes under an unfinished name; it is flushed when this returns.
 pub(super) fn prepare(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result<Spare> {
-    let name = segment::unfinished_name(number);
+    let name = segment::temp_name(number);
     let file = disk.create(&name)?;
     if let Err(error) = repair::zero(file.as_ref(), 0, capacity) {
         // What was zeroed so far may be all the space there is. If removing fails too, the next start does it.
         if let Err(error) = disk.remove(&name) {
-            tracing::warn!(file = disk.describe(&name), %error, "cannot remove an unfinished segment");
+            tracing::warn!(file = disk.display_path(&name), %error, "cannot remove an unfinished segment");
         }
         return Err(error);
     }
@@ -70,7 +70,7 @@ pub(super) fn prepare(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result
 }
 
 /// The supply of spares, and its thread.
-pub(super) struct Spares {
+pub(super) struct SparePool {
     shared: Arc<Shared>,
     /// None in the simulation, whose one thread asks and works.
     thread: Option<JoinHandle<()>>,
@@ -80,45 +80,45 @@ struct Shared {
     /// Fails with whatever is not a full disk; that one is met again, by the writer, when a segment is due.
     log: Arc<state::Shared>,
     disk: Arc<dyn Disk>,
-    numbers: AtomicU64,
-    work: Mutex<Work>,
+    next_number: AtomicU64,
+    queue: Mutex<Queue>,
     wake: Condvar,
 }
 
 #[derive(Default)]
-struct Work {
+struct Queue {
     ready: Vec<Spare>,
-    retired: Vec<Held>,
-    wanted: bool,
+    retired: Vec<Segment>,
+    requested: bool,
     closing: bool,
 }
 
-impl Spares {
+impl SparePool {
     /// A supply with the spares that are there and fit. The others, and unfinished files, are deleted.
     pub(super) fn open(log: Arc<state::Shared>, disk: Arc<dyn Disk>) -> io::Result<Self> {
         let capacity = log.options.segment_bytes;
-        let mut work = Work::default();
+        let mut queue = Queue::default();
         let mut next = 1;
-        for name in disk.names()? {
-            match Name::parse(&name) {
-                Name::Unfinished => disk.remove(&name)?,
-                Name::Spare(number) => {
+        for name in disk.list()? {
+            match FileKind::parse(&name) {
+                FileKind::Temp => disk.remove(&name)?,
+                FileKind::Spare(number) => {
                     let file = disk.open(&name)?;
-                    if work.ready.len() < log.options.spare_segments && file.length()? == capacity {
+                    if queue.ready.len() < log.options.spare_segments && file.length()? == capacity {
                         next = next.max(number + 1);
-                        work.ready.push(Spare { name, file, capacity });
+                        queue.ready.push(Spare { name, file, capacity });
                     } else {
                         disk.remove(&name)?;
                     }
                 }
-                Name::Segment(_) | Name::Foreign => {}
+                FileKind::Segment(_) | FileKind::Unknown => {}
             }
         }
         let shared = Arc::new(Shared {
             log,
             disk,
-            numbers: AtomicU64::new(next),
-            work: Mutex::new(work),
+            next_number: AtomicU64::new(next),
+            queue: Mutex::new(queue),
             wake: Condvar::new(),
         });
         Ok(Self { shared, thread: None })
@@ -139,9 +139,9 @@ impl Spares {
             self.shared.wake.notify_one();
         } else {
             loop {
-                let next = self.shared.next_work(&mut self.shared.lock());
+                let next = self.shared.next_task(&mut self.shared.lock());
                 let Some(retired) = next else { return };
-                self.shared.work(retired);
+                self.shared.process(retired);
             }
         }
     }
@@ -154,17 +154,17 @@ impl Spares {
         {
             return Ok(ready);
         }
-        self.shared.make(needed.max(options.first_segment_bytes))
+        self.shared.allocate(needed.max(options.first_segment_bytes))
     }
 
     /// Asks for one more, unless one is ready.
-    pub(super) fn want(&self) {
-        self.shared.lock().wanted = true;
+    pub(super) fn request(&self) {
+        self.shared.lock().requested = true;
         self.wake();
     }
 
     /// Hands over a purged segment, which no further reader can get at.
-    pub(super) fn retire(&self, segment: Held) {
+    pub(super) fn retire(&self, segment: Segment) {
         self.shared.lock().retired.push(segment);
         self.wake();
     }
@@ -182,41 +182,41 @@ impl Spares {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Work> {
-        self.work.lock().expect("nothing panics while it holds this lock")
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().expect("nothing panics while it holds this lock")
     }
 
-    fn make(&self, capacity: u64) -> io::Result<Spare> {
-        prepare(self.disk.as_ref(), self.numbers.fetch_add(1, Ordering::Relaxed), capacity)
+    fn allocate(&self, capacity: u64) -> io::Result<Spare> {
+        prepare(self.disk.as_ref(), self.next_number.fetch_add(1, Ordering::Relaxed), capacity)
     }
 
     fn run(&self) {
         loop {
-            let mut work = self.lock();
+            let mut queue = self.lock();
             let retired = loop {
-                if let Some(retired) = self.next_work(&mut work) {
+                if let Some(retired) = self.next_task(&mut queue) {
                     break retired;
                 }
-                if work.closing {
+                if queue.closing {
                     return;
                 }
-                work = self.wake.wait(work).expect("nothing panics while it holds this lock");
+                queue = self.wake.wait(queue).expect("nothing panics while it holds this lock");
             };
-            drop(work);
-            self.work(retired);
+            drop(queue);
+            self.process(retired);
         }
     }
 
     /// Segments to recycle; none of them means that one is to be prepared.
-    fn next_work(&self, work: &mut Work) -> Option<Vec<Held>> {
-        if !work.retired.is_empty() {
-            return Some(std::mem::take(&mut work.retired));
+    fn next_task(&self, queue: &mut Queue) -> Option<Vec<Segment>> {
+        if !queue.retired.is_empty() {
+            return Some(std::mem::take(&mut queue.retired));
         }
-        let wanted = std::mem::take(&mut work.wanted) && !work.closing;
-        (wanted && work.ready.is_empty()).then(Vec::new)
+        let requested = std::mem::take(&mut queue.requested) && !queue.closing;
+        (requested && queue.ready.is_empty()).then(Vec::new)
     }
 
-    fn work(&self, retired: Vec<Held>) {
+    fn process(&self, retired: Vec<Segment>) {
         let outcome = if retired.is_empty() {
             self.prepare()
         } else {
@@ -224,7 +224,7 @@ impl Shared {
         };
         match outcome {
             Ok(()) => {}
-            Err(error) if is_full(&error) => {
+            Err(error) if is_exhausted(&error) => {
                 tracing::warn!(%error, "no disk space, or no file descriptor, to prepare the log's next segment")
             }
             Err(error) => self.log.fail(error),
@@ -232,32 +232,32 @@ impl Shared {
     }
 
     fn prepare(&self) -> io::Result<()> {
-        let mut spare = self.make(self.log.options.segment_bytes)?;
-        let name = segment::spare_name(self.numbers.fetch_add(1, Ordering::Relaxed));
+        let mut spare = self.allocate(self.log.options.segment_bytes)?;
+        let name = segment::spare_name(self.next_number.fetch_add(1, Ordering::Relaxed));
         self.disk.rename(&spare.name, &name)?;
-        self.disk.flush_names()?;
+        self.disk.flush_dir()?;
         spare.name = name;
         self.lock().ready.push(spare);
         Ok(())
     }
 
     /// The new names must be durable before a file gets a new header: a segment file whose header names another segment is damage.
-    fn recycle(&self, retired: Vec<Held>) -> io::Result<()> {
-        let room = self.log.options.spare_segments.saturating_sub(self.lock().ready.len());
+    fn recycle(&self, retired: Vec<Segment>) -> io::Result<()> {
+        let free_slots = self.log.options.spare_segments.saturating_sub(self.lock().ready.len());
         let mut kept = Vec::new();
-        for held in retired {
-            let old = segment::name(held.sequence);
-            let Held { capacity, file, .. } = held;
+        for purged in retired {
+            let old = segment::name(purged.sequence);
+            let Segment { capacity, file, .. } = purged;
             // What a reader still holds is deleted, which leaves the reader its bytes, rather than overwritten.
-            if kept.len() < room && capacity == self.log.options.segment_bytes && Arc::strong_count(&file) == 1 {
-                let name = segment::spare_name(self.numbers.fetch_add(1, Ordering::Relaxed));
+            if kept.len() < free_slots && capacity == self.log.options.segment_bytes && Arc::strong_count(&file) == 1 {
+                let name = segment::spare_name(self.next_number.fetch_add(1, Ordering::Relaxed));
                 self.disk.rename(&old, &name)?;
                 kept.push(Spare { name, file, capacity });
             } else {
                 self.disk.remove(&old)?;
             }
         }
-        self.disk.flush_names()?;
+        self.disk.flush_dir()?;
         self.lock().ready.append(&mut kept);
         Ok(())
     }

@@ -10,37 +10,37 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use super::disk::File;
 use super::entry::{Entry, LogId};
+use super::entry_table::{EntryLocation, EntryTable};
 use super::metrics::Counters;
-use super::options::Options;
-use super::record::{ENTRY_HEAD, Record, Salt};
-use super::segment::Standing;
-use super::table::{Place, Table};
+use super::options::WalOptions;
+use super::record::{ENTRY_HEADER_BYTES, Record, Salt};
+use super::segment::LogMeta;
 
 /// Called once with the outcome, from the log's writer thread (or from the caller's, if the request was refused). It must not block.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Entries larger than this are refused.
-const PAYLOAD_LIMIT: usize = 256 << 20;
+const MAX_PAYLOAD_BYTES: usize = 256 << 20;
 
 /// Something for the writer, in order; `done` hears of it when it and everything before it are durable.
-pub(super) struct Request {
-    pub(super) change: Change,
-    pub(super) done: Done,
+pub(super) struct WriteRequest {
+    pub(super) change: LogChange,
+    pub(super) done: WriteCallback,
 }
 
 /// What is to be written.
-pub(super) enum Change {
+pub(super) enum LogChange {
     Entries { entries: VecDeque<Entry>, epoch: u64 },
     Record(Record<'static>),
-    Nothing,
+    Noop,
 }
 
-impl Change {
+impl LogChange {
     /// About how much of a group it fills.
     pub(super) fn bytes(&self) -> usize {
         match self {
-            Self::Entries { entries, .. } => entries.iter().map(cost).sum(),
-            Self::Record(_) | Self::Nothing => 64,
+            Self::Entries { entries, .. } => entries.iter().map(cache_cost).sum(),
+            Self::Record(_) | Self::Noop => 64,
         }
     }
 }
@@ -80,13 +80,13 @@ impl Phase {
 }
 
 /// The index of an entry that is only on disk, where it is there, and in which file.
-pub(super) type Stored = (u64, Place, Arc<dyn File>);
+pub(super) type StoredEntry = (u64, EntryLocation, Arc<dyn File>);
 
 /// The log as its callers see it.
-pub(super) struct State {
-    pub(super) standing: Standing,
-    pub(super) table: Table,
-    pub(super) queue: VecDeque<Request>,
+pub(super) struct WalState {
+    pub(super) meta: LogMeta,
+    pub(super) table: EntryTable,
+    pub(super) queue: VecDeque<WriteRequest>,
     pub(super) phase: Phase,
     pub(super) segments: BTreeMap<u64, Arc<dyn File>>,
     /// The newest entries: always a suffix of the table.
@@ -98,30 +98,30 @@ pub(super) struct State {
 
 /// The state, its lock, and what goes with it.
 pub(super) struct Shared {
-    state: Mutex<State>,
+    state: Mutex<WalState>,
     pub(super) wake: Condvar,
     /// The same for a writer that is a task.
     #[cfg(test)]
-    pub(super) stirred: tokio::sync::Notify,
+    pub(super) notify: tokio::sync::Notify,
     pub(super) counters: Counters,
     pub(super) salt: Salt,
-    pub(super) options: Options,
+    pub(super) options: WalOptions,
 }
 
 impl Shared {
-    pub(super) fn new(state: State, salt: Salt, options: Options) -> Self {
+    pub(super) fn new(state: WalState, salt: Salt, options: WalOptions) -> Self {
         Self {
             state: Mutex::new(state),
             wake: Condvar::new(),
             #[cfg(test)]
-            stirred: tokio::sync::Notify::new(),
+            notify: tokio::sync::Notify::new(),
             counters: Counters::default(),
             salt,
             options,
         }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, WalState> {
         self.state.lock().expect("nothing panics while it holds this lock")
     }
 
@@ -129,12 +129,12 @@ impl Shared {
     pub(super) fn wake_writer(&self) {
         self.wake.notify_one();
         #[cfg(test)]
-        self.stirred.notify_one();
+        self.notify.notify_one();
     }
 
     /// Stops the log because of an error met beside the writer.
     pub(super) fn fail(&self, error: io::Error) {
-        let waiting = {
+        let pending = {
             let mut state = self.lock();
             if matches!(state.phase, Phase::Failed { .. } | Phase::Closed) {
                 return;
@@ -142,8 +142,8 @@ impl Shared {
             state.phase = Phase::failed(&error);
             std::mem::take(&mut state.queue)
         };
-        for request in waiting {
-            (request.done)(Err(same(&error)));
+        for request in pending {
+            (request.done)(Err(clone_error(&error)));
         }
         self.wake_writer();
         (self.options.on_fatal)(error);
@@ -151,11 +151,11 @@ impl Shared {
 }
 
 /// An error again, for another caller.
-pub(super) fn same(error: &io::Error) -> io::Error {
+pub(super) fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 
-fn cost(entry: &Entry) -> usize {
+fn cache_cost(entry: &Entry) -> usize {
     entry.payload.len() + size_of::<Entry>()
 }
 
@@ -163,10 +163,10 @@ fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, message)
 }
 
-impl State {
-    pub(super) fn new(standing: Standing, table: Table, segments: BTreeMap<u64, Arc<dyn File>>, cache_limit: usize) -> Self {
+impl WalState {
+    pub(super) fn new(meta: LogMeta, table: EntryTable, segments: BTreeMap<u64, Arc<dyn File>>, cache_limit: usize) -> Self {
         Self {
-            standing,
+            meta,
             table,
             queue: VecDeque::new(),
             phase: Phase::Running,
@@ -179,21 +179,21 @@ impl State {
     }
 
     /// Takes entries that follow the last one.
-    pub(super) fn append(&mut self, entries: Vec<Entry>) -> io::Result<Change> {
+    pub(super) fn append(&mut self, entries: Vec<Entry>) -> io::Result<LogChange> {
         self.check_sequence(&entries)?;
         for entry in &entries {
-            let length = u32::try_from(ENTRY_HEAD + entry.payload.len()).expect("larger payloads were refused");
-            self.table.push(entry.id.index, Place::queued(self.epoch, length));
-            self.standing.last = Some(entry.id);
-            self.cache_bytes += cost(entry);
+            let length = u32::try_from(ENTRY_HEADER_BYTES + entry.payload.len()).expect("larger payloads were refused");
+            self.table.push(entry.id.index, EntryLocation::queued(self.epoch, length));
+            self.meta.last = Some(entry.id);
+            self.cache_bytes += cache_cost(entry);
             self.cache.push_back(entry.clone());
         }
         let (entries, epoch) = (entries.into(), self.epoch);
-        Ok(Change::Entries { entries, epoch })
+        Ok(LogChange::Entries { entries, epoch })
     }
 
     fn check_sequence(&self, entries: &[Entry]) -> io::Result<()> {
-        let mut next = self.standing.next_index();
+        let mut next = self.meta.next_index();
         for entry in entries {
             if let Some(next) = next.filter(|next| *next != entry.id.index) {
                 return Err(invalid(format!(
@@ -201,9 +201,9 @@ impl State {
                     entry.id
                 )));
             }
-            if entry.payload.len() > PAYLOAD_LIMIT {
+            if entry.payload.len() > MAX_PAYLOAD_BYTES {
                 return Err(invalid(format!(
-                    "entry {} has {} bytes: the log takes at most {PAYLOAD_LIMIT}",
+                    "entry {} has {} bytes: the log takes at most {MAX_PAYLOAD_BYTES}",
                     entry.id,
                     entry.payload.len()
                 )));
@@ -217,56 +217,56 @@ impl State {
     }
 
     /// Takes what one record says.
-    pub(super) fn record(&mut self, record: Record<'static>) -> Change {
-        self.standing.apply(&record);
-        Change::Record(record)
+    pub(super) fn record(&mut self, record: Record<'static>) -> LogChange {
+        self.meta.apply(&record);
+        LogChange::Record(record)
     }
 
-    pub(super) fn truncate_after(&mut self, after: Option<LogId>) -> io::Result<Change> {
+    pub(super) fn truncate_after(&mut self, after: Option<LogId>) -> io::Result<LogChange> {
         let index = |id: Option<LogId>| id.map(|id| id.index);
-        if index(after) < index(self.standing.purged) {
+        if index(after) < index(self.meta.purged) {
             return Err(invalid(format!(
                 "cannot truncate after {after:?}: entries up to {:?} are purged",
-                self.standing.purged
+                self.meta.purged
             )));
         }
-        if index(after) >= index(self.standing.last) {
-            return Ok(Change::Nothing);
+        if index(after) >= index(self.meta.last) {
+            return Ok(LogChange::Noop);
         }
-        let first_cut = after.map_or(0, |id| id.index + 1);
-        self.table.cut_from(first_cut);
-        while let Some(entry) = self.cache.pop_back_if(|entry| entry.id.index >= first_cut) {
-            self.cache_bytes -= cost(&entry);
+        let first_removed = after.map_or(0, |id| id.index + 1);
+        self.table.truncate_from(first_removed);
+        while let Some(entry) = self.cache.pop_back_if(|entry| entry.id.index >= first_removed) {
+            self.cache_bytes -= cache_cost(&entry);
         }
         self.epoch += 1;
         Ok(self.record(Record::Truncate(after)))
     }
 
-    pub(super) fn purge_through(&mut self, upto: LogId) -> io::Result<Change> {
+    pub(super) fn purge_through(&mut self, upto: LogId) -> io::Result<LogChange> {
         if upto.index == u64::MAX {
             return Err(invalid(format!("cannot purge through {upto}: no index would be left")));
         }
-        if self.standing.purged.is_some_and(|purged| purged.index >= upto.index) {
-            return Ok(Change::Nothing);
+        if self.meta.purged.is_some_and(|purged| purged.index >= upto.index) {
+            return Ok(LogChange::Noop);
         }
-        self.table.drop_through(upto.index);
+        self.table.purge_through(upto.index);
         while let Some(entry) = self.cache.pop_front_if(|entry| entry.id.index <= upto.index) {
-            self.cache_bytes -= cost(&entry);
+            self.cache_bytes -= cache_cost(&entry);
         }
         Ok(self.record(Record::Purge(upto)))
     }
 
     /// Records where entries were written, and lets the cache shrink to its limit.
-    pub(super) fn written(&mut self, places: impl Iterator<Item = (u64, Place)>) {
-        for (index, place) in places {
-            self.table.written(index, place);
+    pub(super) fn mark_written(&mut self, locations: impl Iterator<Item = (u64, EntryLocation)>) {
+        for (index, location) in locations {
+            self.table.mark_written(index, location);
         }
         // Only what is on disk may leave the cache.
         while self.cache_bytes > self.cache_limit
             && let Some(entry) = self.cache.front()
-            && self.table.get(entry.id.index).is_some_and(Place::written)
+            && self.table.get(entry.id.index).is_some_and(EntryLocation::is_written)
         {
-            self.cache_bytes -= cost(entry);
+            self.cache_bytes -= cache_cost(entry);
             self.cache.pop_front();
         }
     }
@@ -278,7 +278,7 @@ impl State {
 
     /// The entries of `range`, as far as the log has them, up to `max_bytes` of payload but at least one: where those on disk stand, and the
     /// cached ones, which follow them.
-    pub(super) fn find(&self, range: Range<u64>, max_bytes: usize) -> (Vec<Stored>, Vec<Entry>) {
+    pub(super) fn find(&self, range: Range<u64>, max_bytes: usize) -> (Vec<StoredEntry>, Vec<Entry>) {
         let cached_from = self.cached_from();
         let (mut stored, mut cached) = (Vec::new(), Vec::new());
         let mut bytes = 0_usize;
@@ -286,15 +286,15 @@ impl State {
             let entry = index
                 .checked_sub(cached_from)
                 .and_then(|position| self.cache.get(usize::try_from(position).ok()?));
-            let Some(place) = self.table.get(index) else { break };
-            let length = entry.map_or(place.length as usize, |entry| entry.payload.len());
+            let Some(location) = self.table.get(index) else { break };
+            let length = entry.map_or(location.length as usize, |entry| entry.payload.len());
             bytes = bytes.saturating_add(length);
             if bytes > max_bytes && !(stored.is_empty() && cached.is_empty()) {
                 break;
             }
-            match (entry, self.segments.get(&place.segment)) {
+            match (entry, self.segments.get(&location.segment)) {
                 (Some(entry), _) => cached.push(entry.clone()),
-                (None, Some(file)) => stored.push((index, *place, Arc::clone(file))),
+                (None, Some(file)) => stored.push((index, *location, Arc::clone(file))),
                 // Not cached means written, and a segment stays in the map as long as the table points to it.
                 (None, None) => break,
             }

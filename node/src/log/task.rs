@@ -7,14 +7,14 @@ use std::{
 };
 
 use super::{
-    Disk, LogId, OpenError, Options, Vote, Wal,
-    writer::{Stop, Work, Writer},
+    Disk, LogId, OpenError, Vote, Wal, WalOptions,
+    writer::{StopReason, Writer, WriterAction},
 };
 use crate::runtime;
 
 /// What a log has said to be durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Promised {
+pub(crate) struct AckedState {
     pub(crate) last: Option<LogId>,
     pub(crate) purged: Option<LogId>,
     pub(crate) vote: Option<Vote>,
@@ -27,49 +27,49 @@ impl Wal {
     /// As [`Wal::open`].
     pub(crate) fn open_as_task(
         disk: Arc<dyn Disk>,
-        options: Options,
+        options: WalOptions,
         latency: impl FnMut() -> Duration + Send + 'static,
-        promised: Arc<Mutex<Promised>>,
+        acked: Arc<Mutex<AckedState>>,
     ) -> Result<Self, OpenError> {
         let (wal, writer) = Self::recover_on(disk, options)?;
-        runtime::spawn(writer.run_as_task(latency, promised));
+        runtime::spawn(writer.run_as_task(latency, acked));
         Ok(wal)
     }
 }
 
 impl Writer {
-    async fn run_as_task(mut self, mut latency: impl FnMut() -> Duration + Send, promised: Arc<Mutex<Promised>>) {
+    async fn run_as_task(mut self, mut latency: impl FnMut() -> Duration + Send, acked: Arc<Mutex<AckedState>>) {
         let stop = loop {
             let shared = Arc::clone(&self.shared);
-            let work = self.waiting_work(&mut shared.lock());
-            let riders = self.has_riders(&shared.lock());
+            let work = self.ready_action(&mut shared.lock());
+            let deferred = self.has_deferred(&shared.lock());
             let idle = shared.options.idle_flush;
             let outcome = match work {
-                Some(Work::Write(requests)) => {
+                Some(WriterAction::Write(requests)) => {
                     tokio::time::sleep(latency()).await;
                     self.write_all(requests)
                 }
-                Some(Work::Flush) => self.flush(),
-                Some(Work::Close) => break self.flush(),
-                Some(Work::Abandon) => break Ok(()),
-                None if riders => match tokio::time::timeout(idle, shared.stirred.notified()).await {
+                Some(WriterAction::Flush) => self.flush(),
+                Some(WriterAction::Close) => break self.flush(),
+                Some(WriterAction::Abort) => break Ok(()),
+                None if deferred => match tokio::time::timeout(idle, shared.notify.notified()).await {
                     Ok(()) => continue,
                     Err(_) => self.flush(),
                 },
                 None => {
-                    shared.stirred.notified().await;
+                    shared.notify.notified().await;
                     continue;
                 }
             };
             if let Err(stop) = outcome {
-                break Err::<(), Stop>(stop);
+                break Err::<(), StopReason>(stop);
             }
-            *promised.lock().unwrap() = Promised {
-                last: self.standing.last,
-                purged: self.standing.purged,
-                vote: self.standing.vote,
+            *acked.lock().unwrap() = AckedState {
+                last: self.meta.last,
+                purged: self.meta.purged,
+                vote: self.meta.vote,
             };
         };
-        self.end(stop);
+        self.shut_down(stop);
     }
 }

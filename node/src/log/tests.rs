@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::disk::fake::FakeDisk;
-use super::{Done, Entry, LogId, Options, Vote, Wal};
+use super::{Entry, LogId, Vote, Wal, WalOptions, WriteCallback};
 
 fn id(term: u64, index: u64) -> LogId {
     LogId { term, leader: 7, index }
@@ -37,28 +37,34 @@ fn vote(term: u64) -> Vote {
 }
 
 /// Small segments, so that a short test rolls; a flush of what rides along only on request (closing), so that tests decide.
-fn small() -> Options {
-    Options {
+fn small_options() -> WalOptions {
+    WalOptions {
         segment_bytes: 16 * 1024,
         first_segment_bytes: 16 * 1024,
         idle_flush: Duration::from_secs(3600),
         space_retry: Duration::from_millis(5),
         on_fatal: Arc::new(|_| {}),
-        ..Options::default()
+        ..WalOptions::default()
     }
 }
 
 fn open(disk: &FakeDisk) -> Wal {
-    open_with(disk, small())
+    open_with(disk, small_options())
 }
 
-fn open_with(disk: &FakeDisk, options: Options) -> Wal {
+fn open_with(disk: &FakeDisk, options: WalOptions) -> Wal {
     Wal::open_on(Arc::new(disk.clone()), options).unwrap()
 }
 
 /// A log of which nothing is kept in memory once it is written.
 fn open_without_cache(disk: &FakeDisk) -> Wal {
-    open_with(disk, Options { cache_bytes: 0, ..small() })
+    open_with(
+        disk,
+        WalOptions {
+            cache_bytes: 0,
+            ..small_options()
+        },
+    )
 }
 
 fn entries(term: u64, indexes: std::ops::Range<u64>, payload: &[u8]) -> Vec<Entry> {
@@ -66,7 +72,7 @@ fn entries(term: u64, indexes: std::ops::Range<u64>, payload: &[u8]) -> Vec<Entr
 }
 
 /// Sends a request and waits for its callback.
-fn wait(request: impl FnOnce(Done)) -> io::Result<()> {
+fn wait(request: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     request(Box::new(move |outcome| drop(sender.send(outcome))));
     receiver.recv().expect("the log answers every request")

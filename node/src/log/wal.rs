@@ -7,24 +7,24 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use super::disk::{Directory, Disk};
+use super::disk::{Disk, RealDisk};
 use super::entry::{Entry, LogId, Vote};
+use super::entry_table::{EntryLocation, LogSize};
 use super::error::OpenError;
-use super::group::Group;
-use super::metrics::Metrics;
-use super::options::Options;
+use super::group::WriteGroup;
+use super::metrics::WalMetrics;
+use super::options::WalOptions;
 use super::record::{Frame, Record, Salt};
-use super::recovery::{self, Recovered, failed};
+use super::recovery::{self, RecoveredLog, io_error};
 use super::repair;
 use super::replay::Replay;
-use super::segment::{self, DATA_AT, Slot};
-use super::spares::{self, Spares};
-use super::state::{Change, Done, Phase, Request, Shared, State, Stored};
-use super::table::{Place, Size};
+use super::segment::{self, DATA_OFFSET, MarkSlot};
+use super::spares::{self, SparePool};
+use super::state::{LogChange, Phase, Shared, StoredEntry, WalState, WriteCallback, WriteRequest};
 use super::writer::Writer;
 
 /// Neighbouring records are read together up to this many bytes.
-const READ_AHEAD: u64 = 1 << 20;
+const READ_AHEAD_BYTES: u64 = 1 << 20;
 
 /// The write-ahead log. A cheap handle: clones share the log. When the last one is dropped, what waits is written and the log closed.
 #[derive(Clone)]
@@ -43,8 +43,8 @@ impl Wal {
     ///
     /// # Errors
     /// [`OpenError`] names the file and what to do. A damaged log is left as it was found.
-    pub fn open(directory: &Path, options: Options) -> Result<Self, OpenError> {
-        let disk = Directory::open(directory).map_err(|source| OpenError::Io {
+    pub fn open(directory: &Path, options: WalOptions) -> Result<Self, OpenError> {
+        let disk = RealDisk::open(directory).map_err(|source| OpenError::Io {
             action: "open the log directory",
             file: directory.display().to_string(),
             source,
@@ -56,42 +56,42 @@ impl Wal {
     ///
     /// # Errors
     /// As [`Wal::open`].
-    pub fn open_on(disk: Arc<dyn Disk>, options: Options) -> Result<Self, OpenError> {
+    pub fn open_on(disk: Arc<dyn Disk>, options: WalOptions) -> Result<Self, OpenError> {
         let (wal, writer) = Self::recover_on(Arc::clone(&disk), options)?;
         let started = wal.start_threads(writer);
-        started.map_err(failed(disk.as_ref(), "start a thread for the log in", ""))?;
+        started.map_err(io_error(disk.as_ref(), "start a thread for the log in", ""))?;
         Ok(wal)
     }
 
     /// The log and its writer, which does not run yet.
-    pub(super) fn recover_on(disk: Arc<dyn Disk>, options: Options) -> Result<(Self, Writer), OpenError> {
+    pub(super) fn recover_on(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Writer), OpenError> {
         options.validate()?;
-        let failed = |action| failed(disk.as_ref(), action, "");
-        let found = match recovery::recover(disk.as_ref())? {
-            Some(mut found) => {
-                repair::settle(disk.as_ref(), &mut found).map_err(failed("repair the log in"))?;
-                found
+        let failed = |action| io_error(disk.as_ref(), action, "");
+        let recovered = match recovery::recover(disk.as_ref())? {
+            Some(mut recovered) => {
+                repair::repair(disk.as_ref(), &mut recovered).map_err(failed("repair the log in"))?;
+                recovered
             }
             None => create(disk.as_ref(), &options).map_err(failed("create the log in"))?,
         };
-        let held = found.older.iter().chain([&found.active]);
-        let segments = held.map(|held| (held.sequence, Arc::clone(&held.file))).collect();
-        let standing = found.replay.standing;
-        let state = State::new(standing, found.replay.table, segments, options.cache_bytes);
-        let shared = Arc::new(Shared::new(state, found.salt, options));
-        let spares = Spares::open(Arc::clone(&shared), Arc::clone(&disk)).map_err(failed("clean up"))?;
+        let segment = recovered.older.iter().chain([&recovered.active]);
+        let segments = segment.map(|segment| (segment.sequence, Arc::clone(&segment.file))).collect();
+        let meta = recovered.replay.meta;
+        let state = WalState::new(meta, recovered.replay.table, segments, options.cache_bytes);
+        let shared = Arc::new(Shared::new(state, recovered.salt, options));
+        let spares = SparePool::open(Arc::clone(&shared), Arc::clone(&disk)).map_err(failed("clean up"))?;
         let writer = Writer {
             shared: Arc::clone(&shared),
             disk: Arc::clone(&disk),
             spares,
-            active: found.active,
-            end: found.end,
-            slot: found.slot,
-            full: found.older.into(),
-            standing,
-            group: found.replay.group,
+            active: recovered.active,
+            end: recovered.end,
+            slot: recovered.slot,
+            older: recovered.older.into(),
+            meta,
+            group: recovered.replay.group,
             unflushed: false,
-            buffer: Group::default(),
+            buffer: WriteGroup::default(),
         };
         let inner = Arc::new(Inner {
             shared,
@@ -111,39 +111,39 @@ impl Wal {
     }
 
     /// Appends entries that follow the last one. They can be read as soon as this returns; `done` runs once they are durable.
-    pub fn append(&self, entries: Vec<Entry>, done: Done) {
+    pub fn append(&self, entries: Vec<Entry>, done: WriteCallback) {
         self.request(done, |state| state.append(entries));
     }
 
     /// Saves the vote. Ordered with the entries: `done` runs once it and everything before it are durable.
-    pub fn save_vote(&self, vote: Vote, done: Done) {
+    pub fn save_vote(&self, vote: Vote, done: WriteCallback) {
         self.request(done, |state| Ok(state.record(Record::Vote(vote))));
     }
 
     /// Records up to where entries are known to be committed. Becomes durable with the next group, or after a short idle time; after a
     /// crash [`Wal::committed`] may be older than the last one saved.
     pub fn save_committed(&self, committed: Option<LogId>) {
-        self.inner.shared.lock().standing.committed = committed;
+        self.inner.shared.lock().meta.committed = committed;
         self.inner.shared.wake_writer();
     }
 
     /// Voids the entries after `last_kept` (`None`: all). Readers no longer see them when this returns.
-    pub fn truncate_after(&self, last_kept: Option<LogId>, done: Done) {
+    pub fn truncate_after(&self, last_kept: Option<LogId>, done: WriteCallback) {
         self.request(done, |state| state.truncate_after(last_kept));
     }
 
     /// Drops the entries up to `upto`, which may lie beyond the last one (a snapshot was installed): the next entry is then the one
     /// after it. Call it only for what the state machine has made durable.
-    pub fn purge_through(&self, upto: LogId, done: Done) {
+    pub fn purge_through(&self, upto: LogId, done: WriteCallback) {
         self.request(done, |state| state.purge_through(upto));
     }
 
     /// Makes a change that readers see at once, and queues it for the writer.
-    fn request(&self, done: Done, change: impl FnOnce(&mut State) -> io::Result<Change>) {
+    fn request(&self, done: WriteCallback, change: impl FnOnce(&mut WalState) -> io::Result<LogChange>) {
         let mut state = self.inner.shared.lock();
         let outcome = state.phase.check().and_then(|()| change(&mut state));
         match outcome {
-            Ok(change) => state.queue.push_back(Request { change, done }),
+            Ok(change) => state.queue.push_back(WriteRequest { change, done }),
             Err(error) => {
                 // Outside the lock: the callback may call back.
                 drop(state);
@@ -156,22 +156,22 @@ impl Wal {
 
     /// The last vote saved.
     pub fn vote(&self) -> Option<Vote> {
-        self.inner.shared.lock().standing.vote
+        self.inner.shared.lock().meta.vote
     }
 
     /// The last commit index saved.
     pub fn committed(&self) -> Option<LogId> {
-        self.inner.shared.lock().standing.committed
+        self.inner.shared.lock().meta.committed
     }
 
     /// The last entry, or the last purged one if the log holds none.
     pub fn last(&self) -> Option<LogId> {
-        self.inner.shared.lock().standing.last
+        self.inner.shared.lock().meta.last
     }
 
     /// The last purged entry.
     pub fn purged(&self) -> Option<LogId> {
-        self.inner.shared.lock().standing.purged
+        self.inner.shared.lock().meta.purged
     }
 
     /// The first index whose entry is in memory: [`Wal::read`] from there on does not touch the disk.
@@ -180,13 +180,13 @@ impl Wal {
     }
 
     /// What the log holds from `index` on.
-    pub fn size_from(&self, index: u64) -> Size {
+    pub fn size_from(&self, index: u64) -> LogSize {
         self.inner.shared.lock().table.size_from(index)
     }
 
     /// The first index of the longest run up to the end of the log that is within `most`; the last entry is always in it.
-    pub fn first_within(&self, most: Size) -> u64 {
-        self.inner.shared.lock().table.first_within(most)
+    pub fn first_within(&self, max: LogSize) -> u64 {
+        self.inner.shared.lock().table.first_within(max)
     }
 
     /// The entries of `range` that the log holds, in order and without a gap: at least one (if any), then as many as fit into
@@ -202,25 +202,26 @@ impl Wal {
         Ok(entries)
     }
 
-    fn read_stored(&self, mut rest: &[Stored], entries: &mut Vec<Entry>) -> io::Result<()> {
+    fn read_stored(&self, mut rest: &[StoredEntry], entries: &mut Vec<Entry>) -> io::Result<()> {
         while let Some(((_, first, file), _)) = rest.split_first() {
             // Of one segment, the records of rising indexes stand at rising offsets.
             let start = u64::from(first.offset);
-            let near = |(_, place, _): &&Stored| place.segment == first.segment && place.end() <= start + READ_AHEAD;
-            let run = rest.iter().take_while(near).count().max(1);
-            let (now, later) = rest.split_at(run);
-            let end = now.last().map_or(start, |(_, place, _)| place.end());
+            let in_window =
+                |(_, location, _): &&StoredEntry| location.segment == first.segment && location.end() <= start + READ_AHEAD_BYTES;
+            let run = rest.iter().take_while(in_window).count().max(1);
+            let (batch, later) = rest.split_at(run);
+            let end = batch.last().map_or(start, |(_, location, _)| location.end());
             let mut bytes = vec![0; usize::try_from(end - start).map_err(io::Error::other)?];
             file.read_at(&mut bytes, start)?;
-            for (index, place, _) in now {
-                let at = (place.offset - first.offset) as usize;
+            for (index, location, _) in batch {
+                let offset = (location.offset - first.offset) as usize;
                 let entry = bytes
-                    .get(at..)
+                    .get(offset..)
                     .and_then(|bytes| Frame::read(bytes, &self.inner.shared.salt))
                     .and_then(|frame| frame.entry());
                 match entry.filter(|entry| entry.id.index == *index) {
                     Some(entry) => entries.push(entry),
-                    None => return Err(self.unreadable(*index, place)),
+                    None => return Err(self.unreadable(*index, location)),
                 }
             }
             rest = later;
@@ -228,25 +229,25 @@ impl Wal {
         Ok(())
     }
 
-    fn unreadable(&self, index: u64, place: &Place) -> io::Error {
-        let file = self.inner.disk.describe(&segment::name(place.segment));
+    fn unreadable(&self, index: u64, location: &EntryLocation) -> io::Error {
+        let file = self.inner.disk.display_path(&segment::name(location.segment));
         io::Error::new(
             io::ErrorKind::InvalidData,
             format!(
                 "entry {index} is unreadable in {file} at byte {}: the disk lost or changed it; replace the member",
-                place.offset
+                location.offset
             ),
         )
     }
 
     /// Whether a write or a flush has failed: the log takes no more writes, and the process must exit.
-    pub fn poisoned(&self) -> bool {
+    pub fn is_poisoned(&self) -> bool {
         matches!(self.inner.shared.lock().phase, Phase::Failed { .. })
     }
 
     /// The counters.
-    pub fn metrics(&self) -> Metrics {
-        self.inner.shared.counters.read(self.size_from(0))
+    pub fn metrics(&self) -> WalMetrics {
+        self.inner.shared.counters.snapshot(self.size_from(0))
     }
 
     /// Writes what waits, flushes everything and ends the log's threads. Other handles see a closed log. Blocks.
@@ -289,19 +290,19 @@ impl Drop for Inner {
 }
 
 /// A new log: one small segment, so that no start waits for a large one.
-fn create(disk: &dyn Disk, options: &Options) -> io::Result<Recovered> {
-    let salt = Salt::new(disk.salt()?);
+fn create(disk: &dyn Disk, options: &WalOptions) -> io::Result<RecoveredLog> {
+    let salt = Salt::new(disk.new_salt()?);
     let spare = spares::prepare(disk, 0, options.first_segment_bytes)?;
     let replay = Replay::default();
-    Ok(Recovered {
-        active: spare.become_segment(disk, salt, 1, replay.group, &replay.standing)?,
-        mark: replay.standing.mark(replay.group),
+    Ok(RecoveredLog {
+        active: spare.activate(disk, salt, 1, replay.group, &replay.meta)?,
+        mark: replay.meta.mark(replay.group),
         replay,
         salt,
         older: Vec::new(),
-        end: DATA_AT,
-        remains_until: DATA_AT,
-        slot: Slot::First,
+        end: DATA_OFFSET,
+        torn_end: DATA_OFFSET,
+        slot: MarkSlot::First,
         stale: Vec::new(),
     })
 }

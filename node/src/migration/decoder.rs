@@ -22,7 +22,7 @@ pub(super) type Decoded<T> = Result<T, DecodeError>;
 
 pub(super) fn unknown<T>(field: &'static str, value: impl Into<u64>) -> Decoded<T> {
     let value = value.into();
-    Err(DecodeError::Unknown { field, value })
+    Err(DecodeError::InvalidValue { field, value })
 }
 
 /// The bytes that are not decoded yet. Byte fields share their memory.
@@ -39,7 +39,7 @@ impl Decoder {
         let value = read(&mut decoder)?;
         match decoder.0.len() {
             0 => Ok(value),
-            count => Err(DecodeError::LeftOver { count }),
+            count => Err(DecodeError::TrailingBytes { count }),
         }
     }
 
@@ -53,18 +53,18 @@ impl Decoder {
     }
 
     /// A LEB128 varint.
-    pub(super) fn number(&mut self, field: &'static str) -> Decoded<u64> {
+    pub(super) fn varint(&mut self, field: &'static str) -> Decoded<u64> {
         prost::encoding::decode_varint(&mut self.0).map_err(|_| DecodeError::Truncated { field })
     }
 
-    pub(super) fn small(&mut self, field: &'static str) -> Decoded<u32> {
-        let value = self.number(field)?;
+    pub(super) fn varint_u32(&mut self, field: &'static str) -> Decoded<u32> {
+        let value = self.varint(field)?;
         u32::try_from(value).or_else(|_| unknown(field, value))
     }
 
     /// 0 for none, otherwise the number plus one.
     pub(super) fn optional(&mut self, field: &'static str) -> Decoded<Option<u64>> {
-        Ok(self.number(field)?.checked_sub(1))
+        Ok(self.varint(field)?.checked_sub(1))
     }
 
     pub(super) fn bytes(&mut self, field: &'static str, length: u64) -> Decoded<Bytes> {
@@ -73,12 +73,12 @@ impl Decoder {
     }
 
     pub(super) fn utf8(&mut self, field: &'static str, length: u64) -> Decoded<String> {
-        String::from_utf8(self.bytes(field, length)?.to_vec()).map_err(|_| DecodeError::NotText { field })
+        String::from_utf8(self.bytes(field, length)?.to_vec()).map_err(|_| DecodeError::InvalidUtf8 { field })
     }
 
     /// A varint length and that many bytes of UTF-8.
     pub(super) fn text(&mut self, field: &'static str) -> Decoded<String> {
-        let length = self.number(field)?;
+        let length = self.varint(field)?;
         self.utf8(field, length)
     }
 
@@ -104,7 +104,7 @@ impl Decoder {
     }
 
     pub(super) fn metadata(&mut self) -> Decoded<Vec<(String, String)>> {
-        (0..self.number("metadata")?)
+        (0..self.varint("metadata")?)
             .map(|_| Ok((self.text("metadata name")?, self.text("metadata value")?)))
             .collect()
     }
@@ -115,16 +115,16 @@ impl Decoder {
         Ok(TenantConfig {
             uid: self.text("uid")?,
             owner: self.text("owner")?,
-            generation: self.number("generation")?,
-            cluster_generation: self.number("cluster generation")?,
-            credential_generation: self.number("credential generation")?,
+            generation: self.varint("generation")?,
+            cluster_generation: self.varint("cluster generation")?,
+            credential_generation: self.varint("credential generation")?,
             previous_credential_issued_at: None,
             limits: TenantLimits {
-                quota_storage: self.number("storage quota")?,
-                quota_keys: self.number("key quota")?,
-                max_key_length: self.small("key length")?,
-                max_value_size: self.number("value size")?,
-                max_metadata_size: self.number("metadata size")?,
+                quota_storage: self.varint("storage quota")?,
+                quota_keys: self.varint("key quota")?,
+                max_key_length: self.varint_u32("key length")?,
+                max_value_size: self.varint("value size")?,
+                max_metadata_size: self.varint("metadata size")?,
                 ttl_default_ms: self.optional("default ttl")?,
                 ttl_max_ms: self.optional("maximum ttl")?,
                 access: match self.byte("access")? {
@@ -145,13 +145,13 @@ impl Decoder {
 
     pub(super) fn settings(&mut self) -> Decoded<Settings> {
         Ok(Settings {
-            generation: self.number("generation")?,
+            generation: self.varint("generation")?,
             log_level: self.text("log level")?,
-            sweep_interval_ms: self.number("sweep interval")?,
-            scan_items: self.small("scan items")?,
-            scan_bytes: self.number("scan bytes")?,
-            request_timeout_ms: self.number("request timeout")?,
-            max_request_timeout_ms: self.number("maximum request timeout")?,
+            sweep_interval_ms: self.varint("sweep interval")?,
+            scan_items: self.varint_u32("scan items")?,
+            scan_bytes: self.varint("scan bytes")?,
+            request_timeout_ms: self.varint("request timeout")?,
+            max_request_timeout_ms: self.varint("maximum request timeout")?,
             ..Settings::default()
         })
     }

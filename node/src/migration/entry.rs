@@ -6,7 +6,7 @@ use kvfleet_api::admin::MemberAddress;
 use super::decoder::{Decoded, Decoder, FORMAT, unknown};
 use crate::{
     raft,
-    state::{Bound, Command, Condition, DecodeError, Delete, Operation, Proposal, Put, TenantId, Ttl},
+    state::{Command, Condition, DecodeError, Delete, Operation, Proposal, Put, TenantId, Ttl, WorkLimit},
 };
 
 /// First byte of a membership of format 1.
@@ -52,18 +52,18 @@ pub(super) fn membership(bytes: &Bytes) -> Decoded<Bytes> {
 
 fn proposal(fields: &mut Decoder) -> Decoded<Proposal> {
     Ok(Proposal {
-        stamp_ms: fields.number("stamp")?,
+        time_ms: fields.varint("stamp")?,
         command: Command::Converted(Box::new(command(fields)?)),
     })
 }
 
 fn command(fields: &mut Decoder) -> Decoded<Command> {
     Ok(match fields.byte("command")? {
-        1 => Command::one(TenantId(fields.small("tenant")?), Operation::Put(put(fields)?)),
+        1 => Command::single(TenantId(fields.varint_u32("tenant")?), Operation::Put(put(fields)?)),
         2 => {
-            let tenant = TenantId(fields.small("tenant")?);
+            let tenant = TenantId(fields.varint_u32("tenant")?);
             let (key, condition) = (fields.text("key")?, condition(fields)?);
-            Command::one(tenant, Operation::Delete(Delete { key, condition }))
+            Command::single(tenant, Operation::Delete(Delete { key, condition }))
         }
         3 => Command::Sweep { limit: limit(fields)? },
         4 => Command::Reap { limit: limit(fields)? },
@@ -81,18 +81,18 @@ fn command(fields: &mut Decoder) -> Decoded<Command> {
         },
         8 => Command::PutSettings(fields.settings()?),
         9 => Command::SpendToken {
-            token: fields.number("token")?,
-            member: fields.number("member")?,
-            expires_at_ms: fields.number("expiry")?,
+            token: fields.varint("token")?,
+            member: fields.varint("member")?,
+            expires_at_ms: fields.varint("expiry")?,
         },
         other => return unknown("command", other),
     })
 }
 
 /// Sweeps and reaps of 0.1.0 are bounded in rows only.
-fn limit(fields: &mut Decoder) -> Decoded<Bound> {
-    let rows = fields.small("limit")?;
-    Ok(Bound { rows, bytes: u64::MAX })
+fn limit(fields: &mut Decoder) -> Decoded<WorkLimit> {
+    let rows = fields.varint_u32("limit")?;
+    Ok(WorkLimit { rows, bytes: u64::MAX })
 }
 
 fn put(fields: &mut Decoder) -> Decoded<Put> {
@@ -104,14 +104,14 @@ fn put(fields: &mut Decoder) -> Decoded<Put> {
         ttl: match fields.byte("ttl")? {
             1 => Ttl::Default,
             2 => Ttl::Never,
-            3 => Ttl::For(fields.number("ttl")?),
-            4 => Ttl::Until(fields.number("ttl")?),
+            3 => Ttl::For(fields.varint("ttl")?),
+            4 => Ttl::Until(fields.varint("ttl")?),
             other => return unknown("ttl", other),
         },
         condition: condition(fields)?,
         // The only mode was 1, create or replace.
         value: match fields.byte("mode")? {
-            1 => fields.number("value").and_then(|length| fields.bytes("value", length))?,
+            1 => fields.varint("value").and_then(|length| fields.bytes("value", length))?,
             other => return unknown("mode", other),
         },
     })
@@ -122,7 +122,7 @@ fn condition(fields: &mut Decoder) -> Decoded<Condition> {
         1 => Ok(Condition::None),
         2 => Ok(Condition::Present),
         3 => Ok(Condition::Absent),
-        4 => fields.number("condition").map(Condition::Revision),
+        4 => fields.varint("condition").map(Condition::Revision),
         other => unknown("condition", other),
     }
 }

@@ -25,7 +25,7 @@ pub enum MigrationError {
         /// The data directory.
         path: PathBuf,
         /// The damage.
-        source: Cause,
+        source: MigrationCause,
     },
     /// The disk is too full for a second copy of the data.
     #[error(
@@ -37,7 +37,7 @@ pub enum MigrationError {
         /// The data directory.
         path: PathBuf,
         /// The check or the write that failed.
-        source: Cause,
+        source: MigrationCause,
     },
     /// Another failure before the commit point.
     #[error(
@@ -49,7 +49,7 @@ pub enum MigrationError {
         /// The data directory.
         path: PathBuf,
         /// The failure.
-        source: Cause,
+        source: MigrationCause,
     },
     /// A failure at or after the commit point.
     #[error(
@@ -61,15 +61,15 @@ pub enum MigrationError {
         /// The data directory.
         path: PathBuf,
         /// The failure.
-        source: Cause,
+        source: MigrationCause,
     },
 }
 
 impl MigrationError {
     /// Classifies a failure before the commit point.
-    pub(super) fn stopped(directory: &Path, source: Cause) -> Self {
+    pub(super) fn before_commit(directory: &Path, source: MigrationCause) -> Self {
         let path = directory.to_owned();
-        if matches!(source, Cause::NoSpace { .. }) || storage::is_full(&source) {
+        if matches!(source, MigrationCause::NoSpace { .. }) || storage::is_full(&source) {
             MigrationError::DiskFull { path, source }
         } else if source.is_damage() {
             MigrationError::Damaged { path, source }
@@ -78,7 +78,7 @@ impl MigrationError {
         }
     }
 
-    pub(super) fn unfinished(directory: &Path, source: Cause) -> Self {
+    pub(super) fn after_commit(directory: &Path, source: MigrationCause) -> Self {
         let path = directory.to_owned();
         MigrationError::Unfinished { path, source }
     }
@@ -86,7 +86,7 @@ impl MigrationError {
 
 /// The failure that stopped a migration.
 #[derive(Debug, thiserror::Error)]
-pub enum Cause {
+pub enum MigrationCause {
     #[error(
         "the migration needs {} MiB of free space, {} MiB more than there is",
         needed.div_ceil(1 << 20),
@@ -104,7 +104,7 @@ pub enum Cause {
     #[error("the log begins after entry {purged}, and the rows end before it")]
     RowsBehind { purged: u64 },
     #[error("`raft` and `sm` are on different file systems: move them to one")]
-    TwoFileSystems,
+    CrossDevice,
     #[error("the files make the storage engine panic ({0})")]
     Panic(String),
     #[error("cannot {action} {}", path.display())]
@@ -115,9 +115,9 @@ pub enum Cause {
     },
 }
 
-impl Cause {
-    pub(super) fn io(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Cause {
-        move |source| Cause::Io {
+impl MigrationCause {
+    pub(super) fn io(action: &'static str, path: &Path) -> impl Fn(io::Error) -> MigrationCause {
+        move |source| MigrationCause::Io {
             action,
             path: path.to_owned(),
             source,
@@ -126,10 +126,10 @@ impl Cause {
 
     fn is_damage(&self) -> bool {
         match self {
-            Cause::Rows(error) => error.is_damage(),
-            Cause::Log(error) => matches!(error, OpenError::Damaged { .. }),
-            Cause::Entry { .. } | Cause::LogLost | Cause::RowsBehind { .. } | Cause::Panic(_) => true,
-            Cause::NoSpace { .. } | Cause::TwoFileSystems | Cause::Io { .. } => false,
+            MigrationCause::Rows(error) => error.is_damage(),
+            MigrationCause::Log(error) => matches!(error, OpenError::Damaged { .. }),
+            MigrationCause::Entry { .. } | MigrationCause::LogLost | MigrationCause::RowsBehind { .. } | MigrationCause::Panic(_) => true,
+            MigrationCause::NoSpace { .. } | MigrationCause::CrossDevice | MigrationCause::Io { .. } => false,
         }
     }
 }

@@ -13,21 +13,21 @@ use std::{
     time::Duration,
 };
 
-use super::{entry, error::Cause, step::Step};
+use super::{entry, error::MigrationCause, step::MigrationStep};
 use crate::{
     data_dir::DataDir,
-    log::{self, Done, Entry, ReadOnlyLog, Wal},
-    storage::{FjallStores, VolumeBudget},
+    log::{self, Entry, ReadOnlyLog, Wal, WriteCallback},
+    storage::{FjallStoreManager, VolumeBudget},
 };
 
 /// Bytes of entries in one append, which its last entry may exceed.
 const BATCH_BYTES: usize = 1 << 20;
 /// Interval at which a pending write is checked for a full disk.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-fn options(budget: VolumeBudget) -> log::Options {
-    let defaults = log::Options::default();
-    log::Options {
+fn options(budget: VolumeBudget) -> log::WalOptions {
+    let defaults = log::WalOptions::default();
+    log::WalOptions {
         segment_bytes: budget.segment_bytes(),
         first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
         cache_bytes: 0,
@@ -47,12 +47,16 @@ pub(super) fn disk_bytes(old: &ReadOnlyLog, budget: VolumeBudget) -> u64 {
 }
 
 /// Checks that the logs can be renamed between `raft/` and `sm/`. After the commit point it would be too late to find that they cannot.
-pub(super) fn check_same_file_system(data_dir: &DataDir) -> Result<(), Cause> {
-    let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).map_err(Cause::io("look up", path));
-    if device(&data_dir.log())? == device(&data_dir.state_machine())? {
+pub(super) fn check_same_file_system(data_dir: &DataDir) -> Result<(), MigrationCause> {
+    let device = |path: &Path| {
+        fs::metadata(path)
+            .map(|found| found.dev())
+            .map_err(MigrationCause::io("look up", path))
+    };
+    if device(&data_dir.log_dir())? == device(&data_dir.state_dir())? {
         Ok(())
     } else {
-        Err(Cause::TwoFileSystems)
+        Err(MigrationCause::CrossDevice)
     }
 }
 
@@ -67,10 +71,10 @@ pub(super) struct StagedLog {
 
 impl StagedLog {
     /// The staging area in the set of rows in `set_directory`.
-    pub(super) fn new(data_dir: &DataDir, set_directory: &Path) -> Self {
-        let folder = set_directory.join("migration");
+    pub(super) fn new(data_dir: &DataDir, store_dir: &Path) -> Self {
+        let folder = store_dir.join("migration");
         StagedLog {
-            live: data_dir.log(),
+            live: data_dir.log_dir(),
             new: folder.join("raft"),
             old: folder.join("old-raft"),
             folder,
@@ -78,13 +82,13 @@ impl StagedLog {
     }
 
     /// The staging area of a migration that was interrupted after its commit point.
-    pub(super) fn left_over(data_dir: &DataDir) -> Option<Self> {
-        let current = FjallStores::current(&data_dir.state_machine()).ok()??;
+    pub(super) fn find_interrupted(data_dir: &DataDir) -> Option<Self> {
+        let current = FjallStoreManager::current(&data_dir.state_dir()).ok()??;
         Some(StagedLog::new(data_dir, &current)).filter(|staged| staged.folder.is_dir())
     }
 
     /// Writes the staged log again if `raft/` is still the valid one: release 0.2.0 may have appended to it since.
-    pub(super) fn refresh(&self, budget: VolumeBudget) -> Result<(), Cause> {
+    pub(super) fn refresh(&self, budget: VolumeBudget) -> Result<(), MigrationCause> {
         if exists(&self.old)? {
             return Ok(());
         }
@@ -93,24 +97,24 @@ impl StagedLog {
     }
 
     /// Writes the conversion of `old` durably: the same log ids, vote, commit index and purge point.
-    pub(super) fn write(&self, old: &ReadOnlyLog, budget: VolumeBudget) -> Result<(), Cause> {
-        let failed = Cause::io("write the log in", &self.new);
+    pub(super) fn write(&self, old: &ReadOnlyLog, budget: VolumeBudget) -> Result<(), MigrationCause> {
+        let failed = MigrationCause::io("write the log in", &self.new);
         let wal = Wal::open(&self.new, options(budget))?;
         if let Some(vote) = old.vote() {
-            durable(&wal, |done| wal.save_vote(vote, done)).map_err(&failed)?;
+            write_and_wait(&wal, |done| wal.save_vote(vote, done)).map_err(&failed)?;
         }
         if let Some(purged) = old.purged() {
-            durable(&wal, |done| wal.purge_through(purged, done)).map_err(&failed)?;
+            write_and_wait(&wal, |done| wal.purge_through(purged, done)).map_err(&failed)?;
         }
         let (mut batch, mut bytes) = (Vec::new(), 0);
         let mut entries = old.entries().peekable();
         while let Some(found) = entries.next() {
-            let Entry { id, payload } = found.map_err(Cause::io("read the log in", &self.live))?;
-            let payload = entry::convert(&payload).map_err(|source| Cause::Entry { index: id.index, source })?;
+            let Entry { id, payload } = found.map_err(MigrationCause::io("read the log in", &self.live))?;
+            let payload = entry::convert(&payload).map_err(|source| MigrationCause::Entry { index: id.index, source })?;
             bytes += payload.len() + size_of::<Entry>();
             batch.push(Entry { id, payload });
             if bytes >= BATCH_BYTES || entries.peek().is_none() {
-                durable(&wal, |done| wal.append(std::mem::take(&mut batch), done)).map_err(&failed)?;
+                write_and_wait(&wal, |done| wal.append(std::mem::take(&mut batch), done)).map_err(&failed)?;
                 bytes = 0;
             }
         }
@@ -120,16 +124,16 @@ impl StagedLog {
     }
 
     /// Moves the staged log to `raft/` and removes the old one. Continues where an earlier call was interrupted.
-    pub(super) fn install(&self, report: &mut impl FnMut(Step)) -> Result<(), Cause> {
+    pub(super) fn install(&self, report: &mut impl FnMut(MigrationStep)) -> Result<(), MigrationCause> {
         if !exists(&self.old)? {
             rename(&self.live, &self.old)?;
-            report(Step::OldLogMoved);
+            report(MigrationStep::OldLogMoved);
         }
         if exists(&self.new)? {
             // A start between the two renames creates an empty log.
             remove(&self.live)?;
             rename(&self.new, &self.live)?;
-            report(Step::NewLogInstalled);
+            report(MigrationStep::NewLogInstalled);
         }
         remove(&self.folder)?;
         flush_parent(&self.folder)
@@ -137,11 +141,11 @@ impl StagedLog {
 }
 
 /// Waits until a write is durable. The log itself would wait on a full disk forever.
-fn durable(wal: &Wal, write: impl FnOnce(Done)) -> io::Result<()> {
+fn write_and_wait(wal: &Wal, write: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (done, outcome) = mpsc::channel();
     write(Box::new(move |result| drop(done.send(result))));
     loop {
-        match outcome.recv_timeout(POLL) {
+        match outcome.recv_timeout(POLL_INTERVAL) {
             Ok(result) => return result,
             Err(RecvTimeoutError::Timeout) if wal.metrics().waiting_for_space => return Err(ErrorKind::StorageFull.into()),
             Err(RecvTimeoutError::Timeout) => {}
@@ -150,26 +154,26 @@ fn durable(wal: &Wal, write: impl FnOnce(Done)) -> io::Result<()> {
     }
 }
 
-fn exists(path: &Path) -> Result<bool, Cause> {
-    path.try_exists().map_err(Cause::io("look up", path))
+fn exists(path: &Path) -> Result<bool, MigrationCause> {
+    path.try_exists().map_err(MigrationCause::io("look up", path))
 }
 
-fn remove(directory: &Path) -> Result<(), Cause> {
+fn remove(directory: &Path) -> Result<(), MigrationCause> {
     match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(Cause::io("remove", directory)(error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(MigrationCause::io("remove", directory)(error)),
         _ => Ok(()),
     }
 }
 
-fn rename(from: &Path, to: &Path) -> Result<(), Cause> {
-    fs::rename(from, to).map_err(Cause::io("rename", from))?;
+fn rename(from: &Path, to: &Path) -> Result<(), MigrationCause> {
+    fs::rename(from, to).map_err(MigrationCause::io("rename", from))?;
     flush_parent(to)?;
     flush_parent(from)
 }
 
-fn flush_parent(path: &Path) -> Result<(), Cause> {
+fn flush_parent(path: &Path) -> Result<(), MigrationCause> {
     let parent = path.parent().unwrap_or(path);
     File::open(parent)
         .and_then(|parent| parent.sync_all())
-        .map_err(Cause::io("flush", parent))
+        .map_err(MigrationCause::io("flush", parent))
 }

@@ -2,13 +2,13 @@
 //! digest and the size.
 
 use super::{
-    error::Cause,
+    error::MigrationCause,
     old_rows::{KEYSPACES, OldRows},
     row,
 };
 use crate::{
-    state::{Digest, INLINE_BYTES, Machine},
-    storage::{FjallStores, Incoming, Keyspace, Row, StoreError, Stores as _},
+    state::{Digest, MAX_INLINE_BYTES, Machine},
+    storage::{BulkLoader, FjallStoreManager, Keyspace, Row, StoreError, StoreManager as _},
 };
 
 /// Bytes of rows in one batch, which its last row may exceed. At most four batches are in memory.
@@ -20,7 +20,7 @@ const DATABASE_BYTES: u64 = 2 << 20;
 
 /// Result of the first pass.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct RowScan {
     pub(super) records: u64,
     /// Of the converted rows.
     digest: Digest,
@@ -28,10 +28,10 @@ pub(super) struct Survey {
     has_large_values: bool,
 }
 
-impl Survey {
+impl RowScan {
     /// Reads and converts every row. Fails if one is damaged, so that damage never gets a valid new digest.
     pub(super) fn of(old: &OldRows) -> Result<Self, StoreError> {
-        let mut survey = Survey::default();
+        let mut scan = RowScan::default();
         // Both formats hash a row in the same way.
         let mut found = Digest::default();
         for keyspace in KEYSPACES {
@@ -39,23 +39,23 @@ impl Survey {
                 let (key, value) = stored?;
                 found.add(keyspace, &key, &value);
                 let converted = row::convert(keyspace, &key, &value, Digest::default())?;
-                survey.digest.add(keyspace, &key, &converted);
-                survey.bytes += (key.len() + converted.len()) as u64 + ROW_OVERHEAD_BYTES;
+                scan.digest.add(keyspace, &key, &converted);
+                scan.bytes += (key.len() + converted.len()) as u64 + ROW_OVERHEAD_BYTES;
                 if keyspace == Keyspace::Records {
-                    survey.records += 1;
-                    if value.len() > INLINE_BYTES && row::record(&value)?.is_apart() {
-                        survey.has_large_values = true;
-                        survey.bytes += (2 * key.len() + value.len()) as u64 + 2 * ROW_OVERHEAD_BYTES;
+                    scan.records += 1;
+                    if value.len() > MAX_INLINE_BYTES && row::record(&value)?.is_separate() {
+                        scan.has_large_values = true;
+                        scan.bytes += (2 * key.len() + value.len()) as u64 + 2 * ROW_OVERHEAD_BYTES;
                     }
                 }
             }
         }
-        let kept = old.digest()?;
-        if found.number() != kept {
-            let (found, kept) = (found.to_string(), format!("{kept:032x}"));
-            return Err(StoreError::Digest { found, kept });
+        let expected = old.digest()?;
+        if found.as_u128() != expected {
+            let (found, expected) = (found.to_string(), format!("{expected:032x}"));
+            return Err(StoreError::DigestMismatch { found, expected });
         }
-        Ok(survey)
+        Ok(scan)
     }
 
     /// Upper estimate of the new database's size on disk.
@@ -67,7 +67,7 @@ impl Survey {
     pub(super) fn rows<'r>(&self, old: &'r OldRows, keyspace: Keyspace) -> Box<dyn Iterator<Item = Result<Row, StoreError>> + 'r> {
         let digest = self.digest;
         if keyspace == Keyspace::Values && self.has_large_values {
-            let large_value = |(key, stored)| row::record(&stored).map(|record| record.is_apart().then_some((key, record.value)));
+            let large_value = |(key, stored)| row::record(&stored).map(|record| record.is_separate().then_some((key, record.value)));
             return Box::new(
                 old.scan(Keyspace::Records)
                     .filter_map(move |stored| stored.and_then(large_value).transpose()),
@@ -82,16 +82,16 @@ impl Survey {
 }
 
 /// Writes the converted rows durably into a new set, and returns its number. After an error the set is removed.
-pub(super) fn write(old: OldRows, survey: &Survey, stores: &FjallStores) -> Result<u64, StoreError> {
-    let mut incoming = stores.create_next()?;
+pub(super) fn write(old: OldRows, scan: &RowScan, manager: &FjallStoreManager) -> Result<u64, StoreError> {
+    let mut loader = manager.create_next()?;
     for keyspace in Keyspace::ALL {
-        write_keyspace(incoming.as_mut(), keyspace, survey.rows(&old, keyspace))?;
+        write_keyspace(loader.as_mut(), keyspace, scan.rows(&old, keyspace))?;
     }
-    incoming.finish()
+    loader.finish()
 }
 
 fn write_keyspace(
-    incoming: &mut dyn Incoming,
+    loader: &mut dyn BulkLoader,
     keyspace: Keyspace,
     rows: impl Iterator<Item = Result<Row, StoreError>>,
 ) -> Result<(), StoreError> {
@@ -102,19 +102,15 @@ fn write_keyspace(
         // A copy, because a key keeps the engine's whole block in memory.
         batch.push((key.to_vec().into(), value));
         if bytes >= BATCH_BYTES {
-            incoming.write(keyspace, std::mem::take(&mut batch))?;
+            loader.write(keyspace, std::mem::take(&mut batch))?;
             bytes = 0;
         }
     }
-    if batch.is_empty() {
-        Ok(())
-    } else {
-        incoming.write(keyspace, batch)
-    }
+    if batch.is_empty() { Ok(()) } else { loader.write(keyspace, batch) }
 }
 
 /// Opens the new set as a member would, and checks its rows against its digest.
-pub(super) fn verify(stores: &FjallStores, set: u64) -> Result<(), Cause> {
-    let (_machine, views) = Machine::open(stores.open(set)?)?;
+pub(super) fn verify(manager: &FjallStoreManager, generation: u64) -> Result<(), MigrationCause> {
+    let (_machine, views) = Machine::open(manager.open(generation)?)?;
     Ok(views.latest().scrub()?)
 }

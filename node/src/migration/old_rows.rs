@@ -8,9 +8,9 @@ use fjall::{Database, KeyspaceCreateOptions};
 
 use super::row;
 use crate::{
-    runtime::descriptors::Shares,
+    runtime::descriptors::FdBudget,
     state::keys,
-    storage::{FjallStores, Keyspace, Row, StoreError},
+    storage::{FjallStoreManager, Keyspace, Row, StoreError},
 };
 
 /// The row format of release 0.1.0.
@@ -23,7 +23,7 @@ const BLOCK_CACHE_BYTES: u64 = 1 << 20;
 
 /// Whether the current database has more keyspaces than format 1. This spares every later start from opening the database twice.
 pub(super) fn has_later_layout(folder: &Path) -> bool {
-    let Ok(Some(directory)) = FjallStores::current(folder) else {
+    let Ok(Some(directory)) = FjallStoreManager::current(folder) else {
         return false;
     };
     // fjall has one folder for each keyspace, and one for itself.
@@ -41,7 +41,7 @@ pub(super) struct OldRows {
 impl OldRows {
     pub(super) fn open(folder: &Path) -> Result<Self, StoreError> {
         // Without the file `version`, fjall would create a database.
-        let Some(path) = FjallStores::current(folder)?.filter(|path| path.join("version").exists()) else {
+        let Some(path) = FjallStoreManager::current(folder)?.filter(|path| path.join("version").exists()) else {
             return Ok(OldRows::default());
         };
         let failed = |source| StoreError::Open {
@@ -50,7 +50,7 @@ impl OldRows {
         };
         let builder = Database::builder(&path)
             .cache_size(BLOCK_CACHE_BYTES)
-            .max_cached_files(Some(Shares::now().store))
+            .max_cached_files(Some(FdBudget::current().store))
             .worker_threads_unchecked(0);
         let database = builder.open().map_err(failed)?;
         let mut keyspaces = Vec::new();

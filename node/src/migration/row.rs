@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     state::{
-        Applied, DecodeError, Digest, Header, Record, Tenant, TenantId, ValuePlace, encode_usage,
+        DecodeError, Digest, EntryId, Header, Record, Tenant, TenantId, ValueLocation, encode_usage,
         keys::{self, TenantRow},
         meta,
     },
@@ -37,7 +37,7 @@ pub(super) fn convert(keyspace: Keyspace, key: &[u8], row: &Bytes, digest: Diges
             TenantRow::Range(_) => return Err(unknown_key()),
         },
         Keyspace::Usage => Decoder::read(FORMAT, row, |fields| {
-            Ok(encode_usage(fields.number("bytes")?, fields.number("rows")?))
+            Ok(encode_usage(fields.varint("bytes")?, fields.varint("rows")?))
         }),
         Keyspace::Records => return Ok(record(row)?.header.encode()),
         Keyspace::Ttl => number(row),
@@ -52,16 +52,16 @@ pub(super) fn record(row: &Bytes) -> Result<Record, StoreError> {
         let value;
         let header = Header {
             kind: fields.kind()?,
-            revision: fields.number("revision")?,
-            create_revision: fields.number("create revision")?,
-            created_at_ms: fields.number("creation time")?,
-            updated_at_ms: fields.number("update time")?,
+            revision: fields.varint("revision")?,
+            create_revision: fields.varint("create revision")?,
+            created_at_ms: fields.varint("creation time")?,
+            updated_at_ms: fields.varint("update time")?,
             expires_at_ms: fields.optional("expiry")?,
             content_type: fields.content_type()?,
             metadata: fields.metadata()?,
             value: {
                 value = fields.rest();
-                ValuePlace::of(&value)
+                ValueLocation::new(&value)
             },
             timestamp_ms: None,
         };
@@ -71,7 +71,7 @@ pub(super) fn record(row: &Bytes) -> Result<Record, StoreError> {
 }
 
 /// Decodes the row `applied`.
-pub(super) fn applied(row: &Bytes) -> Decoded<Applied> {
+pub(super) fn applied(row: &Bytes) -> Decoded<EntryId> {
     Decoder::read(FORMAT, row, log_id)
 }
 
@@ -83,13 +83,13 @@ pub(super) fn digest(row: &Bytes) -> Decoded<u128> {
 }
 
 fn number(row: &Bytes) -> Decoded<Bytes> {
-    Decoder::read(FORMAT, row, |fields| fields.number("number")).map(meta::encode_number)
+    Decoder::read(FORMAT, row, |fields| fields.varint("number")).map(meta::encode_number)
 }
 
 /// The leader was always 0, and format 2 omits it.
-fn log_id(fields: &mut Decoder) -> Decoded<Applied> {
-    let (term, _leader, index) = (fields.number("term")?, fields.number("leader")?, fields.number("index")?);
-    Ok(Applied { term, index })
+fn log_id(fields: &mut Decoder) -> Decoded<EntryId> {
+    let (term, _leader, index) = (fields.varint("term")?, fields.varint("leader")?, fields.varint("index")?);
+    Ok(EntryId { term, index })
 }
 
 fn membership(fields: &mut Decoder) -> Decoded<Bytes> {
@@ -97,12 +97,12 @@ fn membership(fields: &mut Decoder) -> Decoded<Bytes> {
 }
 
 fn settings(fields: &mut Decoder) -> Decoded<Bytes> {
-    let (revision, settings) = (fields.number("revision")?, fields.settings()?);
+    let (revision, settings) = (fields.varint("revision")?, fields.settings()?);
     Ok(meta::encode_settings(&SettingsStatus { revision, settings }))
 }
 
 fn tokens(fields: &mut Decoder) -> Decoded<Bytes> {
-    let tokens = (0..fields.number("tokens")?).map(|_| Ok((fields.number("token")?, (fields.number("member")?, fields.number("expiry")?))));
+    let tokens = (0..fields.varint("tokens")?).map(|_| Ok((fields.varint("token")?, (fields.varint("member")?, fields.varint("expiry")?))));
     Ok(meta::encode_tokens(&tokens.collect::<Decoded<_>>()?))
 }
 
@@ -115,8 +115,8 @@ fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
             2 => TenantState::Released,
             other => return unknown("state", other),
         },
-        revision: fields.number("revision")?,
-        credential_issued_at: fields.number("credential time")?,
+        revision: fields.varint("revision")?,
+        credential_issued_at: fields.varint("credential time")?,
         config: fields.tenant_config()?,
     };
     Ok(tenant.encode())

@@ -2,7 +2,7 @@
 
 /// Progress of a migration, in order. Each step is reported when it is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum MigrationStep {
     /// The directory has format 1, or an unfinished migration.
     Started,
     /// The old data is intact, and the disk has space for the new.

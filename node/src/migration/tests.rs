@@ -2,7 +2,7 @@
 
 mod conversion;
 mod crashes;
-mod refusals;
+mod failures;
 
 use std::{
     fs,
@@ -11,41 +11,41 @@ use std::{
     time::Duration,
 };
 
-use super::{MigrationError, Step, old_rows::OldRows};
+use super::{MigrationError, MigrationStep, old_rows::OldRows};
 use crate::{
     data_dir::{self, DataDir},
     log::{Entry, LogId, ReadOnlyLog, Vote},
     state::Machine,
-    storage::{FjallStores, Keyspace, Row, Space},
+    storage::{FjallStoreManager, FsSpace, Keyspace, Row},
 };
 
 /// A data directory in a temporary folder.
-struct Directory(tempfile::TempDir);
+struct TestDir(tempfile::TempDir);
 
 /// Everything that a member starts from.
 #[derive(PartialEq)]
 struct Contents {
     rows: Vec<(Keyspace, Row)>,
     entries: Vec<Entry>,
-    marks: (Option<Vote>, Option<LogId>, Option<LogId>),
+    log_meta: (Option<Vote>, Option<LogId>, Option<LogId>),
 }
 
 /// A volume that gets the smallest log segments.
-fn small_volume(_: &Path) -> std::io::Result<Space> {
+fn small_volume(_: &Path) -> std::io::Result<FsSpace> {
     let (total, free) = (64 << 20, 32 << 20);
-    Ok(Space { total, free })
+    Ok(FsSpace { total, free })
 }
 
-fn succeed(command: &mut Command) {
+fn run_ok(command: &mut Command) {
     assert!(command.status().unwrap().success(), "{command:?}");
 }
 
-impl Directory {
-    fn old() -> Self {
+impl TestDir {
+    fn release_0_1() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/0.1.0/data.tar.gz");
-        succeed(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()));
-        let directory = Directory(folder);
+        run_ok(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()));
+        let directory = TestDir(folder);
         // Each open of a log searches the zeros behind its end, which is slow in a debug build.
         let segment = fs::File::options()
             .write(true)
@@ -57,8 +57,8 @@ impl Directory {
     /// The directory as a kill at this moment would leave it.
     fn copy(&self) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        succeed(Command::new("cp").arg("-R").arg(self.path("")).arg(folder.path()));
-        Directory(folder)
+        run_ok(Command::new("cp").arg("-R").arg(self.path("")).arg(folder.path()));
+        TestDir(folder)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -67,12 +67,12 @@ impl Directory {
 
     fn open(&self) -> DataDir {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let lock = runtime.block_on(data_dir::acquire(&self.path(""), Duration::from_secs(30)));
+        let lock = runtime.block_on(data_dir::acquire_lock(&self.path(""), Duration::from_secs(30)));
         DataDir::open(lock.unwrap(), None, 0).unwrap()
     }
 
     /// Returns the steps that were reported.
-    fn migrate(&self) -> Result<Vec<Step>, MigrationError> {
+    fn migrate(&self) -> Result<Vec<MigrationStep>, MigrationError> {
         let mut steps = Vec::new();
         super::run(&self.open(), small_volume, |step| steps.push(step)).map(|()| steps)
     }
@@ -83,7 +83,7 @@ impl Directory {
         Contents {
             rows: Keyspace::ALL.into_iter().flat_map(named).collect(),
             entries: log.entries().map(Result::unwrap).collect(),
-            marks: (log.vote(), log.committed(), log.purged()),
+            log_meta: (log.vote(), log.committed(), log.purged()),
         }
     }
 
@@ -94,7 +94,7 @@ impl Directory {
     }
 
     fn new_contents(&self) -> Contents {
-        let (_machine, views) = Machine::open(FjallStores::open(&self.path("sm")).unwrap()).unwrap();
+        let (_machine, views) = Machine::open(FjallStoreManager::open(&self.path("sm")).unwrap()).unwrap();
         self.contents(|keyspace| views.latest().rows(keyspace).map(Result::unwrap).collect())
     }
 
@@ -107,21 +107,21 @@ impl Directory {
 
     /// Opens the log for a change.
     fn edit_log(&self, edit: impl FnOnce(&crate::log::Wal)) {
-        let wal = crate::log::Wal::open(&self.path("raft"), crate::log::Options::default()).unwrap();
+        let wal = crate::log::Wal::open(&self.path("raft"), crate::log::WalOptions::default()).unwrap();
         edit(&wal);
         wal.close().unwrap();
     }
 }
 
-fn must_succeed() -> crate::log::Done {
+fn must_succeed() -> crate::log::WriteCallback {
     Box::new(Result::unwrap)
 }
 
-fn names(directory: &Path) -> Vec<String> {
-    let mut names: Vec<_> = fs::read_dir(directory)
+fn list_sorted(directory: &Path) -> Vec<String> {
+    let mut list_sorted: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
-    names.sort();
-    names
+    list_sorted.sort();
+    list_sorted
 }

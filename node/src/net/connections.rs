@@ -1,6 +1,6 @@
 //! Who is connected to a port, and who has to go when it is full.
 //!
-//! In: accepted connections, and what happens on them. Out: a [`Seat`] for each, after another one was let go if there was none left. Absent:
+//! In: accepted connections, and what happens on them. Out: a [`ConnectionSlot`] for each, after another one was let go if there was none left. Absent:
 //! protocols; a port says when a request begins and when it is answered, the stream itself shows whether the client reads.
 //!
 //! A port's connections are bounded by its share of the process's descriptors ([`descriptors`](crate::runtime::descriptors)), and any client that
@@ -9,22 +9,22 @@
 
 mod activity;
 mod bind;
-mod roster;
-mod watched;
+mod limiter;
+mod tracked_stream;
 
 use std::{io, os::fd::AsFd, time::Duration};
 
-pub use activity::Activity;
+pub use activity::ConnectionActivity;
 pub(crate) use bind::bind;
-pub use roster::{Roster, RosterFigures, Seat};
-pub(crate) use watched::Watched;
+pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
+pub(crate) use tracked_stream::TrackedStream;
 
 /// A client that has vanished (its machine lost power, a cable was pulled) is asked for after so much silence, …
-const SILENCE: Duration = Duration::from_secs(60);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 /// … this often, …
-const INTERVAL: Duration = Duration::from_secs(15);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// … and given up when it does not answer, or does not confirm what it was sent, for about this long in all.
-const ABSENT: Duration = Duration::from_secs(60);
+const USER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connections that wait in the kernel while others are let go; it takes no more than `net.core.somaxconn`.
 const BACKLOG: i32 = 4_096;
@@ -34,13 +34,13 @@ const BACKLOG: i32 = 4_096;
 ///
 /// # Errors
 /// When the socket takes none of them.
-pub(crate) fn prepare(listener: impl AsFd) -> io::Result<()> {
+pub(crate) fn configure_listener(listener: impl AsFd) -> io::Result<()> {
     use rustix::net::sockopt;
     let listener = listener.as_fd();
     rustix::net::listen(listener, BACKLOG)?;
     sockopt::set_socket_keepalive(listener, true)?;
-    sockopt::set_tcp_keepidle(listener, SILENCE)?;
-    sockopt::set_tcp_keepintvl(listener, INTERVAL)?;
-    sockopt::set_tcp_user_timeout(listener, u32::try_from(ABSENT.as_millis()).unwrap_or(u32::MAX))?;
+    sockopt::set_tcp_keepidle(listener, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(listener, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_user_timeout(listener, u32::try_from(USER_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
     Ok(())
 }

@@ -57,14 +57,14 @@ pub struct TlsDirectory {
 struct Inner {
     directory: PathBuf,
     cluster: ClusterId,
-    current: Mutex<(Stamp, Configurations)>,
+    current: Mutex<(FileVersions, TlsConfigs)>,
 }
 
 /// Tells whether files changed: time of modification and length of each.
-type Stamp = [Option<(SystemTime, u64)>; 3];
+type FileVersions = [Option<(SystemTime, u64)>; 3];
 
 #[derive(Clone, Debug)]
-struct Configurations {
+struct TlsConfigs {
     client: Arc<ClientConfig>,
     peer: Arc<ServerConfig>,
     admin: Arc<ServerConfig>,
@@ -77,8 +77,8 @@ impl TlsDirectory {
     /// # Errors
     /// [`TlsError`] names the file and what it should hold.
     pub fn open(directory: &Path, cluster: ClusterId) -> Result<Self, TlsError> {
-        let stamp = stamp(directory);
-        let current = Mutex::new((stamp, Configurations::read(directory, cluster)?));
+        let versions = file_versions(directory);
+        let current = Mutex::new((versions, TlsConfigs::read(directory, cluster)?));
         Ok(TlsDirectory {
             inner: Arc::new(Inner {
                 directory: directory.to_owned(),
@@ -90,34 +90,34 @@ impl TlsDirectory {
 
     /// For a connection to a member's peer or admin port.
     pub fn client(&self) -> Arc<ClientConfig> {
-        self.newest().client
+        self.current_configs().client
     }
 
     /// For the peer port: callers with the identity `/member`.
     pub fn peer_port(&self) -> Arc<ServerConfig> {
-        self.newest().peer
+        self.current_configs().peer
     }
 
     /// For the admin port: callers with the identity `/operator` or `/member`; [`Identity::of`](kvfleet_identity::Identity::of) on the first
     /// certificate of the connection tells which.
     pub fn admin_port(&self) -> Arc<ServerConfig> {
-        self.newest().admin
+        self.current_configs().admin
     }
 
     /// The files that the next connection uses: a rotation waits for this.
     pub fn trust(&self) -> Trust {
-        self.newest().trust
+        self.current_configs().trust
     }
 
-    fn newest(&self) -> Configurations {
+    fn current_configs(&self) -> TlsConfigs {
         let (directory, cluster) = (&self.inner.directory, self.inner.cluster);
         let mut current = self.inner.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = stamp(directory);
-        if found != current.0 {
-            match Configurations::read(directory, cluster) {
-                Ok(configurations) => {
+        let versions = file_versions(directory);
+        if versions != current.0 {
+            match TlsConfigs::read(directory, cluster) {
+                Ok(configs) => {
                     tracing::info!(directory = %directory.display(), "the TLS files have changed; new connections use the new ones");
-                    *current = (found, configurations);
+                    *current = (versions, configs);
                 }
                 // Files are replaced one by one; half a replacement is met now and then and is gone at the next look.
                 Err(error) => {
@@ -129,14 +129,14 @@ impl TlsDirectory {
     }
 }
 
-fn stamp(directory: &Path) -> Stamp {
+fn file_versions(directory: &Path) -> FileVersions {
     FILES.map(|name| {
         let metadata = fs::metadata(directory.join(name)).ok()?;
         Some((metadata.modified().ok()?, metadata.len()))
     })
 }
 
-impl Configurations {
+impl TlsConfigs {
     fn read(directory: &Path, cluster: ClusterId) -> Result<Self, TlsError> {
         let read = |name: &str| {
             let path = directory.join(name);
@@ -154,7 +154,7 @@ impl Configurations {
         let (authority, certificate) = (authority?, certificate?);
         let material = TlsMaterial::from_pem(&authority, &certificate, &key?).map_err(unusable)?;
         let port = |roles: &[Role]| material.server(cluster, roles).map(Arc::new).map_err(unusable);
-        Ok(Configurations {
+        Ok(TlsConfigs {
             client: Arc::new(material.client(cluster).map_err(unusable)?),
             peer: port(&[Role::Member])?,
             admin: port(&[Role::Operator, Role::Member])?,

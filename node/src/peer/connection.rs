@@ -21,40 +21,40 @@ use tokio::{
 };
 
 use super::{
-    budget::Budget,
-    error::{CallError, Refusal},
-    frame::{self, HEADER_BYTES, Header, Kind, MAX_FRAME_BYTES, Method},
+    budget::MemoryBudget,
+    compression::{self, DecompressError, WireBody},
+    context::{Endpoints, PeerContext},
+    error::{CallError, PeerRefusal},
+    frame::{self, FrameHeader, FrameKind, HEADER_BYTES, MAX_FRAME_BYTES, RpcMethod},
     lane::Lane,
-    outgoing::{self, Outgoing},
-    packing::{self, Body, PackingError},
-    piggyback::{Ends, Piggyback},
+    outgoing::{self, OutgoingFrame},
 };
 use crate::runtime;
 
 /// An idle connection is used this often, so that the other end (which closes idle ones after three times as long) keeps it.
-const KEEP_ALIVE: Duration = Duration::from_secs(60);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A connection that requests can be sent on. Dropping it closes it, and every caller that still waits is told that it ended.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct PeerConnection {
     target: u64,
-    outgoing: mpsc::UnboundedSender<Outgoing>,
-    budget: Budget,
-    piggyback: Arc<Piggyback>,
+    outgoing: mpsc::UnboundedSender<OutgoingFrame>,
+    budget: MemoryBudget,
+    context: Arc<PeerContext>,
     waiters: Arc<Mutex<Waiters>>,
-    next: AtomicU64,
+    next_id: AtomicU64,
 }
 
 #[derive(Debug)]
 struct Waiters {
     /// Why the connection ended.
-    ended: Option<String>,
+    close_reason: Option<String>,
     /// Since when there has been a waiter without a pause.
     since: Instant,
     /// Since when a caller waited that has left without an answer, while nothing was heard. A caller that is less patient than the
     /// connection must not keep it from being given up.
-    left: Option<Instant>,
-    answers: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
+    abandoned_since: Option<Instant>,
+    responses: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
 }
 
 fn lock(waiters: &Mutex<Waiters>) -> MutexGuard<'_, Waiters> {
@@ -63,126 +63,126 @@ fn lock(waiters: &Mutex<Waiters>) -> MutexGuard<'_, Waiters> {
 
 /// A request on its way. Its answer, when it comes; dropping it forgets the request.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingResponse {
     target: u64,
-    request: u64,
-    answer: oneshot::Receiver<Result<Bytes, CallError>>,
+    request_id: u64,
+    response: oneshot::Receiver<Result<Bytes, CallError>>,
     waiters: Arc<Mutex<Waiters>>,
 }
 
-impl Future for Pending {
+impl Future for PendingResponse {
     type Output = Result<Bytes, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let target = self.target;
-        Pin::new(&mut self.answer)
+        Pin::new(&mut self.response)
             .poll(context)
-            .map(|answer| answer.unwrap_or_else(|_| Err(broken(target, "it was closed"))))
+            .map(|response| response.unwrap_or_else(|_| Err(disconnected(target, "it was closed"))))
     }
 }
 
-impl Drop for Pending {
+impl Drop for PendingResponse {
     fn drop(&mut self) {
         let mut waiters = lock(&self.waiters);
-        if waiters.answers.remove(&self.request).is_some() {
+        if waiters.responses.remove(&self.request_id).is_some() {
             let since = waiters.since;
-            waiters.left.get_or_insert(since);
+            waiters.abandoned_since.get_or_insert(since);
         }
     }
 }
 
-fn broken(target: u64, reason: &str) -> CallError {
-    CallError::Broken {
+fn disconnected(target: u64, reason: &str) -> CallError {
+    CallError::Disconnected {
         target,
         reason: reason.to_owned(),
     }
 }
 
-impl Connection {
+impl PeerConnection {
     /// Runs a connection over `stream`, which has been authenticated.
-    pub(super) fn start<S>(stream: S, ends: Ends, lane: Lane, piggyback: Arc<Piggyback>) -> Self
+    pub(super) fn start<S>(stream: S, endpoints: Endpoints, lane: Lane, context: Arc<PeerContext>) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
-        let (outgoing, waiting) = mpsc::unbounded_channel();
+        let (outgoing, queue) = mpsc::unbounded_channel();
         let waiters = Arc::new(Mutex::new(Waiters {
-            ended: None,
+            close_reason: None,
             since: Instant::now(),
-            left: None,
-            answers: HashMap::new(),
+            abandoned_since: None,
+            responses: HashMap::new(),
         }));
         let (reader, writer) = tokio::io::split(stream);
         // Weak, so that the connection ends with its handle.
         let pings = outgoing.downgrade();
         let shared = Arc::clone(&waiters);
-        let own = Arc::clone(&piggyback);
+        let shared_context = Arc::clone(&context);
         runtime::spawn(async move {
             // Both ends in one task: when one side of the connection is over, so is the other.
             let reason = tokio::select! {
-                reason = receive(reader, ends, lane, &own, &shared, pings) => reason,
-                reason = outgoing::send(writer, ends, &own, waiting) => reason,
+                reason = receive(reader, endpoints, lane, &shared_context, &shared, pings) => reason,
+                reason = outgoing::send(writer, endpoints, &shared_context, queue) => reason,
             };
-            let answers = {
+            let responses = {
                 let mut waiters = lock(&shared);
-                waiters.ended = Some(reason.clone());
-                std::mem::take(&mut waiters.answers)
+                waiters.close_reason = Some(reason.clone());
+                std::mem::take(&mut waiters.responses)
             };
             // In the order of the requests: a hash map's would differ from run to run.
-            let mut answers: Vec<_> = answers.into_iter().collect();
-            answers.sort_unstable_by_key(|(request, _)| *request);
-            for (_, answer) in answers {
+            let mut responses: Vec<_> = responses.into_iter().collect();
+            responses.sort_unstable_by_key(|(request_id, _)| *request_id);
+            for (_, response) in responses {
                 // A waiter that has gone needs no answer.
-                let _ = answer.send(Err(broken(ends.target, &reason)));
+                let _ = response.send(Err(disconnected(endpoints.target, &reason)));
             }
         });
-        Connection {
-            target: ends.target,
+        PeerConnection {
+            target: endpoints.target,
             outgoing,
-            budget: Budget::new(),
-            piggyback,
+            budget: MemoryBudget::new(),
+            context,
             waiters,
-            next: AtomicU64::new(1),
+            next_id: AtomicU64::new(1),
         }
     }
 
     /// Whether it can take requests.
     pub(super) fn is_open(&self) -> bool {
-        lock(&self.waiters).ended.is_none()
+        lock(&self.waiters).close_reason.is_none()
     }
 
     /// Hands a request to the connection; requests of one caller go out in the order of the calls.
     ///
     /// # Errors
     /// As [`CallError::Unreachable`], with the reason only: nothing was sent.
-    pub(super) async fn begin(&self, method: Method, body: Bytes) -> Result<Pending, String> {
+    pub(super) async fn send(&self, method: RpcMethod, body: Bytes) -> Result<PendingResponse, String> {
         if body.len() > MAX_FRAME_BYTES - HEADER_BYTES {
             return Err(format!("a request of {} bytes is larger than a frame", body.len()));
         }
-        let body = packing::pack_aside(&self.piggyback.packing, body).await;
-        let permit = self.budget.take(body.bytes.len()).await;
-        let request = self.next.fetch_add(1, Ordering::Relaxed);
-        let (answered, answer) = oneshot::channel();
+        let body = compression::compress_async(&self.context.compressor, body).await;
+        let permit = self.budget.acquire(body.bytes.len()).await;
+        let request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let (sender, response) = oneshot::channel();
         {
             let mut waiters = lock(&self.waiters);
-            if let Some(reason) = &waiters.ended {
+            if let Some(reason) = &waiters.close_reason {
                 return Err(reason.clone());
             }
-            if waiters.answers.is_empty() {
+            if waiters.responses.is_empty() {
                 waiters.since = Instant::now();
             }
-            waiters.answers.insert(request, answered);
+            waiters.responses.insert(request_id, sender);
         }
-        let pending = Pending {
+        let pending = PendingResponse {
             target: self.target,
-            request,
-            answer,
+            request_id,
+            response,
             waiters: Arc::clone(&self.waiters),
         };
         // If the task has just ended, `pending` is told; whether the frame was among the last ones written is not known then.
-        let _ = self.outgoing.send(Outgoing {
-            kind: Kind::Request,
+        let _ = self.outgoing.send(OutgoingFrame {
+            kind: FrameKind::Request,
             method,
-            request,
+            request_id,
             body,
             permit: Some(permit),
         });
@@ -192,19 +192,19 @@ impl Connection {
 
 async fn receive<R: AsyncRead + Unpin>(
     mut reader: R,
-    ends: Ends,
+    endpoints: Endpoints,
     lane: Lane,
-    piggyback: &Piggyback,
+    context: &PeerContext,
     waiters: &Mutex<Waiters>,
-    pings: mpsc::WeakUnboundedSender<Outgoing>,
+    pings: mpsc::WeakUnboundedSender<OutgoingFrame>,
 ) -> String {
     let ping = || {
-        let ping = Outgoing {
-            kind: Kind::Request,
-            method: Method::Ping,
+        let ping = OutgoingFrame {
+            kind: FrameKind::Request,
+            method: RpcMethod::Ping,
             // Its answer has no waiter.
-            request: 0,
-            body: Body::plain(Bytes::new()),
+            request_id: 0,
+            body: WireBody::raw(Bytes::new()),
             permit: None,
         };
         if let Some(outgoing) = pings.upgrade() {
@@ -212,24 +212,24 @@ async fn receive<R: AsyncRead + Unpin>(
         }
     };
     let mut bytes = BytesMut::new();
-    let mut heard = Instant::now();
-    let silence = lane.silence();
+    let mut last_read = Instant::now();
+    let read_timeout = lane.read_timeout();
     loop {
         loop {
             match frame::read(&mut bytes) {
                 Ok(Some((header, body))) => {
                     // Who is asked for its name may be any member of the cluster.
-                    let answers = header.kind == Kind::Answer && ends.target != 0;
-                    if answers && header.sender != ends.target {
-                        return format!("member {:x} answered in place of {:x}", header.sender, ends.target);
+                    let is_from_target = header.kind == FrameKind::Response && endpoints.target != 0;
+                    if is_from_target && header.sender != endpoints.target {
+                        return format!("member {:x} answered in place of {:x}", header.sender, endpoints.target);
                     }
-                    if answers && header.shard != ends.shard {
+                    if is_from_target && header.shard != endpoints.shard {
                         return format!(
                             "member {:x} of shard {} answered in shard {}",
-                            header.sender, header.shard, ends.shard
+                            header.sender, header.shard, endpoints.shard
                         );
                     }
-                    if let Err(error) = answer(header, body, ends, piggyback, waiters).await {
+                    if let Err(error) = dispatch(header, body, endpoints, context, waiters).await {
                         return error.to_string();
                     }
                 }
@@ -237,25 +237,25 @@ async fn receive<R: AsyncRead + Unpin>(
                 Err(error) => return error.to_string(),
             }
         }
-        match tokio::time::timeout(silence / 3, reader.read_buf(&mut bytes)).await {
+        match tokio::time::timeout(read_timeout / 3, reader.read_buf(&mut bytes)).await {
             Ok(Ok(0)) => return "the other end closed it".to_owned(),
             Ok(Ok(_)) => {
-                heard = Instant::now();
-                lock(waiters).left = None;
+                last_read = Instant::now();
+                lock(waiters).abandoned_since = None;
             }
             Ok(Err(error)) => return error.to_string(),
             Err(_) => {
                 let waiting_since = {
                     let waiters = lock(waiters);
-                    waiters.left.or((!waiters.answers.is_empty()).then_some(waiters.since))
+                    waiters.abandoned_since.or((!waiters.responses.is_empty()).then_some(waiters.since))
                 };
                 let now = Instant::now();
                 match waiting_since {
                     // A partition ends no connection by itself; one that is silent while a caller waits is given up.
-                    Some(since) if now >= heard.max(since) + silence => return format!("nothing was heard for {silence:?}"),
+                    Some(since) if now >= last_read.max(since) + read_timeout => return format!("nothing was heard for {read_timeout:?}"),
                     Some(_) => ping(),
-                    None if now >= heard + KEEP_ALIVE => {
-                        lock(waiters).left = Some(now);
+                    None if now >= last_read + KEEPALIVE_INTERVAL => {
+                        lock(waiters).abandoned_since = Some(now);
                         ping();
                     }
                     None => {}
@@ -265,30 +265,43 @@ async fn receive<R: AsyncRead + Unpin>(
     }
 }
 
-async fn answer(header: Header, body: Bytes, ends: Ends, piggyback: &Piggyback, waiters: &Mutex<Waiters>) -> Result<(), PackingError> {
-    let wire = body.len();
-    let body = if header.packed { packing::unpack_aside(body).await? } else { body };
-    piggyback.packing.count_received(wire, body.len());
-    let answer = match header.kind {
-        Kind::Answer => {
-            piggyback.hear(&header);
+async fn dispatch(
+    header: FrameHeader,
+    body: Bytes,
+    endpoints: Endpoints,
+    context: &PeerContext,
+    waiters: &Mutex<Waiters>,
+) -> Result<(), DecompressError> {
+    let wire_len = body.len();
+    let body = if header.compressed {
+        compression::decompress_async(body).await?
+    } else {
+        body
+    };
+    context.compressor.count_received(wire_len, body.len());
+    let response = match header.kind {
+        FrameKind::Response => {
+            context.observe(&header);
             Ok(body)
         }
-        Kind::Refusal(refusal) => Err(CallError::Refused {
-            target: ends.target,
+        FrameKind::Refusal(refusal) => Err(CallError::Refused {
+            target: endpoints.target,
             refusal,
         }),
-        Kind::Lost => Err(broken(ends.target, "it stopped working on the request")),
+        FrameKind::Lost => Err(disconnected(endpoints.target, "it stopped working on the request")),
         // It may have acted on the request.
-        Kind::Other(_) => Err(broken(ends.target, "it answered in a way that this program does not know")),
+        FrameKind::Other(_) => Err(disconnected(
+            endpoints.target,
+            "it answered in a way that this program does not know",
+        )),
         // Each connection asks in one direction only.
-        Kind::Request => Err(CallError::Refused {
-            target: ends.target,
-            refusal: Refusal::Malformed,
+        FrameKind::Request => Err(CallError::Refused {
+            target: endpoints.target,
+            refusal: PeerRefusal::Malformed,
         }),
     };
-    if let Some(waiter) = lock(waiters).answers.remove(&header.request) {
-        let _ = waiter.send(answer);
+    if let Some(waiter) = lock(waiters).responses.remove(&header.request_id) {
+        let _ = waiter.send(response);
     }
     Ok(())
 }
@@ -297,31 +310,34 @@ async fn answer(header: Header, body: Bytes, ends: Ends, piggyback: &Piggyback, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::hello::{self, Levels};
+    use crate::peer::hello::{self, FeatureLevels};
     use kvfleet_identity::ClusterId;
 
     /// A firewall that has forgotten the connection lets nothing through, in silence. An election asks every few hundred milliseconds
     /// and waits for less than the connection's limit.
     #[tokio::test]
-    async fn a_silent_connection_is_given_up_however_short_its_callers_wait() {
+    async fn silent_connection_is_closed_even_if_callers_time_out_first() {
         let (near, _far) = tokio::io::duplex(1 << 20);
-        let ends = Ends {
-            format: frame::HIGHEST,
+        let endpoints = Endpoints {
+            format: frame::MAX_FORMAT,
             cluster: ClusterId::from_bytes([7; 16]),
             shard: 0,
             sender: 1,
             target: 2,
         };
-        let own = hello::of_this_program(ends.cluster, 0, 1, "m1", Levels::default());
-        let connection = Connection::start(near, ends, Lane::Control, Arc::new(Piggyback::new(own, 0)));
-        let began = Instant::now();
+        let hello = hello::local_hello(endpoints.cluster, 0, 1, "m1", FeatureLevels::default());
+        let connection = PeerConnection::start(near, endpoints, Lane::Control, Arc::new(PeerContext::new(hello, 0)));
+        let started = Instant::now();
         while connection.is_open() {
-            assert!(began.elapsed() < 10 * Lane::Control.silence(), "the connection is never given up");
-            if let Ok(pending) = connection.begin(Method::Vote, Bytes::new()).await {
-                let _ = tokio::time::timeout(Lane::Control.silence() / 9, pending).await;
+            assert!(
+                started.elapsed() < 10 * Lane::Control.read_timeout(),
+                "the connection is never given up"
+            );
+            if let Ok(pending) = connection.send(RpcMethod::Vote, Bytes::new()).await {
+                let _ = tokio::time::timeout(Lane::Control.read_timeout() / 9, pending).await;
             }
             // Until the next election.
-            tokio::time::sleep(Lane::Control.silence() / 9).await;
+            tokio::time::sleep(Lane::Control.read_timeout() / 9).await;
         }
     }
 }

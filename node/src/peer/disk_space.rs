@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 /// A member that has said nothing for this long is not counted on.
-const FRESH: Duration = Duration::from_secs(5);
+const REPORT_TTL: Duration = Duration::from_secs(5);
 
 /// Sent in place of the room while the sender's disk is stalled. A member that does not know this value reads it as ample room.
 const STALLED: u64 = u64::MAX - 1;
@@ -22,39 +22,39 @@ const STALLED: u64 = u64::MAX - 1;
 /// The last report of another member.
 #[derive(Clone, Copy, Debug)]
 struct Report {
-    room: u64,
+    free_bytes: u64,
     is_stalled: bool,
-    heard: Instant,
+    received_at: Instant,
 }
 
 /// Free space by member.
 #[derive(Debug)]
 pub struct DiskSpace {
-    own: AtomicU64,
+    local_free: AtomicU64,
     /// The size of this member's own volume; 0 while it is not known.
     volume: AtomicU64,
     /// Something here waits for space, whatever the file system says is free.
     blocked: AtomicBool,
     stalled: AtomicBool,
-    others: Mutex<BTreeMap<u64, Report>>,
+    reports: Mutex<BTreeMap<u64, Report>>,
 }
 
 impl Default for DiskSpace {
     fn default() -> Self {
         DiskSpace {
-            own: AtomicU64::new(u64::MAX),
+            local_free: AtomicU64::new(u64::MAX),
             volume: AtomicU64::new(0),
             blocked: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
-            others: Mutex::default(),
+            reports: Mutex::default(),
         }
     }
 }
 
 impl DiskSpace {
     /// Tells what this member's disk has above its reserve, bytes. Until then it counts as boundless.
-    pub fn set_own(&self, bytes: u64) {
-        self.own.store(bytes, Ordering::Relaxed);
+    pub fn set_local_free(&self, bytes: u64) {
+        self.local_free.store(bytes, Ordering::Relaxed);
     }
 
     /// Tells how large the file system of this member's data is, bytes.
@@ -73,11 +73,11 @@ impl DiskSpace {
     }
 
     /// This member's, bytes; 0 when growth must stop.
-    pub fn own(&self) -> u64 {
+    pub fn local_free(&self) -> u64 {
         if self.blocked.load(Ordering::Relaxed) {
             0
         } else {
-            self.own.load(Ordering::Relaxed)
+            self.local_free.load(Ordering::Relaxed)
         }
     }
 
@@ -91,13 +91,13 @@ impl DiskSpace {
         if self.stalled.load(Ordering::Relaxed) {
             STALLED
         } else {
-            self.own()
+            self.local_free()
         }
     }
 
     /// Another member's, bytes; none when it has said nothing lately.
-    pub fn of(&self, member: u64) -> Option<u64> {
-        self.report(member).map(|report| report.room)
+    pub fn peer_free(&self, member: u64) -> Option<u64> {
+        self.report(member).map(|report| report.free_bytes)
     }
 
     /// Whether the last frame of `member` is recent and reported a stalled disk.
@@ -109,30 +109,43 @@ impl DiskSpace {
     pub fn is_any_peer_stalled(&self) -> bool {
         self.lock()
             .values()
-            .any(|report| report.is_stalled && report.heard.elapsed() <= FRESH)
+            .any(|report| report.is_stalled && report.received_at.elapsed() <= REPORT_TTL)
     }
 
     fn report(&self, member: u64) -> Option<Report> {
-        self.lock().get(&member).copied().filter(|report| report.heard.elapsed() <= FRESH)
+        self.lock()
+            .get(&member)
+            .copied()
+            .filter(|report| report.received_at.elapsed() <= REPORT_TTL)
     }
 
-    pub(super) fn hear(&self, member: u64, advertised: u64) {
-        let heard = Instant::now();
-        let mut others = self.lock();
+    pub(super) fn observe(&self, member: u64, advertised: u64) {
+        let received_at = Instant::now();
+        let mut reports = self.lock();
         let is_stalled = advertised == STALLED;
-        let room = if is_stalled {
-            others.get(&member).map_or(u64::MAX, |report| report.room)
+        let free_bytes = if is_stalled {
+            reports.get(&member).map_or(u64::MAX, |report| report.free_bytes)
         } else {
             advertised
         };
         // Members that left are forgotten when a new one comes, so the table stays as small as the group.
-        if others.insert(member, Report { room, is_stalled, heard }).is_none() {
-            others.retain(|_, report| heard.saturating_duration_since(report.heard) <= FRESH);
+        if reports
+            .insert(
+                member,
+                Report {
+                    free_bytes,
+                    is_stalled,
+                    received_at,
+                },
+            )
+            .is_none()
+        {
+            reports.retain(|_, report| received_at.saturating_duration_since(report.received_at) <= REPORT_TTL);
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Report>> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -141,26 +154,26 @@ mod tests {
     use super::DiskSpace;
 
     #[test]
-    fn room_is_boundless_until_it_is_measured_and_none_while_a_write_waits() {
+    fn free_space_is_unlimited_until_measured_and_zero_while_blocked() {
         let space = DiskSpace::default();
-        assert_eq!((space.own(), space.of(2)), (u64::MAX, None));
-        space.set_own(7);
-        space.hear(2, 9);
-        assert_eq!((space.own(), space.of(2)), (7, Some(9)));
+        assert_eq!((space.local_free(), space.peer_free(2)), (u64::MAX, None));
+        space.set_local_free(7);
+        space.observe(2, 9);
+        assert_eq!((space.local_free(), space.peer_free(2)), (7, Some(9)));
         space.set_blocked(true);
-        assert_eq!(space.own(), 0);
+        assert_eq!(space.local_free(), 0);
         space.set_blocked(false);
-        assert_eq!(space.own(), 7);
+        assert_eq!(space.local_free(), 7);
     }
 
     #[test]
-    fn a_stall_reaches_the_peer_and_leaves_the_last_room_in_force() {
+    fn stall_is_advertised_and_keeps_the_last_free_space() {
         let (sender, receiver) = (DiskSpace::default(), DiskSpace::default());
-        sender.set_own(0);
+        sender.set_local_free(0);
         for stalled in [false, true, false] {
             sender.set_stalled(stalled);
-            receiver.hear(2, sender.advertised());
-            assert_eq!((receiver.is_stalled(2), receiver.of(2)), (stalled, Some(0)));
+            receiver.observe(2, sender.advertised());
+            assert_eq!((receiver.is_stalled(2), receiver.peer_free(2)), (stalled, Some(0)));
         }
     }
 }

@@ -15,7 +15,7 @@ pub enum CallError {
     },
     /// The connection ended after the request was handed to it: it may have been acted on.
     #[error("the connection to member {target:x} ended before it answered: {reason}")]
-    Broken {
+    Disconnected {
         /// The member's id.
         target: u64,
         /// Why it ended.
@@ -23,7 +23,7 @@ pub enum CallError {
     },
     /// The deadline passed after the request was handed to a connection: it may have been acted on.
     #[error("member {target:x} did not answer in time")]
-    Late {
+    TimedOut {
         /// The member's id.
         target: u64,
     },
@@ -45,23 +45,23 @@ pub enum CallError {
         /// The member's id.
         target: u64,
         /// Why.
-        refusal: Refusal,
+        refusal: PeerRefusal,
     },
 }
 
 impl CallError {
     /// Whether the other end certainly did nothing.
-    pub fn untouched(&self) -> bool {
+    pub fn had_no_effect(&self) -> bool {
         match self {
             CallError::Unreachable { .. } | CallError::OtherShard { .. } | CallError::Refused { .. } => true,
-            CallError::Broken { .. } | CallError::Late { .. } => false,
+            CallError::Disconnected { .. } | CallError::TimedOut { .. } => false,
         }
     }
 }
 
 /// Why a member does not serve a frame. It has done nothing then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum PeerRefusal {
     /// The frame names another member: the one that was at this address before.
     #[error("the frame is for another member")]
     NotMe,
@@ -91,32 +91,32 @@ pub enum Refusal {
     Quarantined,
 }
 
-impl Refusal {
+impl PeerRefusal {
     pub(super) const fn code(self) -> u8 {
         match self {
-            Refusal::NotMe => 1,
-            Refusal::OtherCluster => 2,
-            Refusal::Closed => 3,
-            Refusal::Malformed => 4,
-            Refusal::TooLarge => 5,
-            Refusal::Quarantined => 6,
-            Refusal::OtherShard => 7,
-            Refusal::Unknown => 8,
-            Refusal::Other(code) => code,
+            PeerRefusal::NotMe => 1,
+            PeerRefusal::OtherCluster => 2,
+            PeerRefusal::Closed => 3,
+            PeerRefusal::Malformed => 4,
+            PeerRefusal::TooLarge => 5,
+            PeerRefusal::Quarantined => 6,
+            PeerRefusal::OtherShard => 7,
+            PeerRefusal::Unknown => 8,
+            PeerRefusal::Other(code) => code,
         }
     }
 
     pub(super) const fn from_code(code: u8) -> Self {
         match code {
-            1 => Refusal::NotMe,
-            2 => Refusal::OtherCluster,
-            3 => Refusal::Closed,
-            4 => Refusal::Malformed,
-            5 => Refusal::TooLarge,
-            6 => Refusal::Quarantined,
-            7 => Refusal::OtherShard,
-            8 => Refusal::Unknown,
-            code => Refusal::Other(code),
+            1 => PeerRefusal::NotMe,
+            2 => PeerRefusal::OtherCluster,
+            3 => PeerRefusal::Closed,
+            4 => PeerRefusal::Malformed,
+            5 => PeerRefusal::TooLarge,
+            6 => PeerRefusal::Quarantined,
+            7 => PeerRefusal::OtherShard,
+            8 => PeerRefusal::Unknown,
+            code => PeerRefusal::Other(code),
         }
     }
 }

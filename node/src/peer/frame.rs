@@ -17,21 +17,21 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kvfleet_identity::ClusterId;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-use super::error::Refusal;
+use super::error::PeerRefusal;
 
 /// The largest frame, header included. Larger bodies are refused by the sender.
 pub const MAX_FRAME_BYTES: usize = 32 << 20;
 
 /// The oldest format that is read and written …
-pub(super) const LOWEST: u8 = 3;
+pub(super) const MIN_FORMAT: u8 = 3;
 /// … and the newest.
-pub(super) const HIGHEST: u8 = 3;
+pub(super) const MAX_FORMAT: u8 = 3;
 pub(super) const LENGTH_BYTES: usize = 4;
 pub(super) const HEADER_BYTES: usize = 74;
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
+pub enum RpcMethod {
     /// Are you there? Answered by the connection itself.
     Ping,
     /// Who are you? The one request that needs no target.
@@ -68,58 +68,58 @@ pub enum Method {
     Unknown(u8),
 }
 
-impl Method {
+impl RpcMethod {
     const fn code(self) -> u8 {
         match self {
-            Method::Ping => 0,
-            Method::Identify => 1,
-            Method::Append => 2,
-            Method::Vote => 3,
-            Method::PreVote => 4,
-            Method::TransferLeader => 5,
-            Method::Forward => 6,
-            Method::ReadIndex => 7,
-            Method::Membership => 10,
-            Method::Join => 11,
-            Method::Release => 12,
-            Method::WaitApplied => 13,
-            Method::Snapshot => 8,
-            Method::Checkpoints => 9,
-            Method::Evict => 14,
-            Method::History => 15,
-            Method::Unknown(code) => code,
+            RpcMethod::Ping => 0,
+            RpcMethod::Identify => 1,
+            RpcMethod::Append => 2,
+            RpcMethod::Vote => 3,
+            RpcMethod::PreVote => 4,
+            RpcMethod::TransferLeader => 5,
+            RpcMethod::Forward => 6,
+            RpcMethod::ReadIndex => 7,
+            RpcMethod::Membership => 10,
+            RpcMethod::Join => 11,
+            RpcMethod::Release => 12,
+            RpcMethod::WaitApplied => 13,
+            RpcMethod::Snapshot => 8,
+            RpcMethod::Checkpoints => 9,
+            RpcMethod::Evict => 14,
+            RpcMethod::History => 15,
+            RpcMethod::Unknown(code) => code,
         }
     }
 
     const fn from_code(code: u8) -> Self {
         match code {
-            0 => Method::Ping,
-            1 => Method::Identify,
-            2 => Method::Append,
-            3 => Method::Vote,
-            4 => Method::PreVote,
-            5 => Method::TransferLeader,
-            6 => Method::Forward,
-            7 => Method::ReadIndex,
-            10 => Method::Membership,
-            11 => Method::Join,
-            12 => Method::Release,
-            13 => Method::WaitApplied,
-            8 => Method::Snapshot,
-            9 => Method::Checkpoints,
-            14 => Method::Evict,
-            15 => Method::History,
-            _ => Method::Unknown(code),
+            0 => RpcMethod::Ping,
+            1 => RpcMethod::Identify,
+            2 => RpcMethod::Append,
+            3 => RpcMethod::Vote,
+            4 => RpcMethod::PreVote,
+            5 => RpcMethod::TransferLeader,
+            6 => RpcMethod::Forward,
+            7 => RpcMethod::ReadIndex,
+            10 => RpcMethod::Membership,
+            11 => RpcMethod::Join,
+            12 => RpcMethod::Release,
+            13 => RpcMethod::WaitApplied,
+            8 => RpcMethod::Snapshot,
+            9 => RpcMethod::Checkpoints,
+            14 => RpcMethod::Evict,
+            15 => RpcMethod::History,
+            _ => RpcMethod::Unknown(code),
         }
     }
 }
 
 /// Whether a frame asks or answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FrameKind {
     Request,
-    Answer,
-    Refusal(Refusal),
+    Response,
+    Refusal(PeerRefusal),
     /// The work on the request ended without an answer; what it did is not known.
     Lost,
     /// A kind of a later program, or one that it says more of.
@@ -127,26 +127,26 @@ pub(super) enum Kind {
 }
 
 /// The bit of the detail that says that the body is packed.
-const PACKED: u8 = 1;
+const COMPRESSED: u8 = 1;
 
 /// What is on top of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct FrameHeader {
     pub(super) format: u8,
-    pub(super) kind: Kind,
-    pub(super) method: Method,
+    pub(super) kind: FrameKind,
+    pub(super) method: RpcMethod,
     /// Whether the body is packed.
-    pub(super) packed: bool,
+    pub(super) compressed: bool,
     pub(super) shard: u32,
     pub(super) cluster: ClusterId,
     pub(super) sender: u64,
     pub(super) target: u64,
     pub(super) clock_ms: u64,
-    pub(super) stamp_ms: u64,
+    pub(super) timestamp_ms: u64,
     /// What the sender's disk has above its reserve, bytes; the largest number when it does not know.
-    pub(super) room: u64,
+    pub(super) free_bytes: u64,
     /// Chosen by the asker, repeated in the answer; of one connection.
-    pub(super) request: u64,
+    pub(super) request_id: u64,
 }
 
 /// Why bytes are no frame. The connection has lost its place then and must be closed.
@@ -154,24 +154,24 @@ pub(super) struct Header {
 pub(super) enum FrameError {
     #[error("a frame of {length} bytes: {HEADER_BYTES} to {MAX_FRAME_BYTES} are possible")]
     Length { length: usize },
-    #[error("a frame of format {found}, and this member knows {LOWEST} to {HIGHEST}")]
+    #[error("a frame of format {found}, and this member knows {MIN_FORMAT} to {MAX_FORMAT}")]
     Format { found: u8 },
     #[error("a header of {header} bytes in a frame of {length}: {HEADER_BYTES} are the least")]
-    Header { header: usize, length: usize },
+    FrameHeader { header: usize, length: usize },
 }
 
 /// Appends a frame to `bytes`. The caller has checked that it is not too large.
-pub(super) fn write(bytes: &mut BytesMut, header: &Header, body: &[u8]) {
+pub(super) fn write(bytes: &mut BytesMut, header: &FrameHeader, body: &[u8]) {
     let length = HEADER_BYTES + body.len();
     bytes.reserve(LENGTH_BYTES + length);
     bytes.put_u32(u32::try_from(length).expect("bodies are at most MAX_FRAME_BYTES long"));
     bytes.put_u8(header.format);
     let (kind, detail) = match header.kind {
-        Kind::Request => (1, u8::from(header.packed) * PACKED),
-        Kind::Answer => (2, u8::from(header.packed) * PACKED),
-        Kind::Refusal(refusal) => (3, refusal.code()),
-        Kind::Lost => (4, 0),
-        Kind::Other(kind) => (kind, 0),
+        FrameKind::Request => (1, u8::from(header.compressed) * COMPRESSED),
+        FrameKind::Response => (2, u8::from(header.compressed) * COMPRESSED),
+        FrameKind::Refusal(refusal) => (3, refusal.code()),
+        FrameKind::Lost => (4, 0),
+        FrameKind::Other(kind) => (kind, 0),
     };
     bytes.put_u8(kind);
     bytes.put_u8(header.method.code());
@@ -182,9 +182,9 @@ pub(super) fn write(bytes: &mut BytesMut, header: &Header, body: &[u8]) {
     bytes.put_u64(header.sender);
     bytes.put_u64(header.target);
     bytes.put_u64(header.clock_ms);
-    bytes.put_u64(header.stamp_ms);
-    bytes.put_u64(header.room);
-    bytes.put_u64(header.request);
+    bytes.put_u64(header.timestamp_ms);
+    bytes.put_u64(header.free_bytes);
+    bytes.put_u64(header.request_id);
     bytes.put_slice(body);
 }
 
@@ -195,7 +195,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(writer: &mut W, bytes: &[u8]) ->
 }
 
 /// Takes the first whole frame off `bytes`; none when more bytes are needed (room for them is made).
-pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(Header, Bytes)>, FrameError> {
+pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>, FrameError> {
     let Some(mut prefix) = bytes.get(..LENGTH_BYTES) else {
         return Ok(None);
     };
@@ -210,40 +210,40 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(Header, Bytes)>, Fram
     bytes.advance(LENGTH_BYTES);
     let mut frame = bytes.split_to(length).freeze();
     let format = frame.get_u8();
-    if !(LOWEST..=HIGHEST).contains(&format) {
+    if !(MIN_FORMAT..=MAX_FORMAT).contains(&format) {
         return Err(FrameError::Format { found: format });
     }
     let (kind, method, detail) = (frame.get_u8(), frame.get_u8(), frame.get_u8());
     let header = usize::from(frame.get_u16());
     if !(HEADER_BYTES..=length).contains(&header) {
-        return Err(FrameError::Header { header, length });
+        return Err(FrameError::FrameHeader { header, length });
     }
-    let packed = matches!(kind, 1 | 2) && detail == PACKED;
+    let compressed = matches!(kind, 1 | 2) && detail == COMPRESSED;
     let kind = match kind {
-        1 | 2 if detail & !PACKED != 0 => Kind::Other(kind),
-        1 => Kind::Request,
-        2 => Kind::Answer,
-        3 => Kind::Refusal(Refusal::from_code(detail)),
-        4 => Kind::Lost,
-        _ => Kind::Other(kind),
+        1 | 2 if detail & !COMPRESSED != 0 => FrameKind::Other(kind),
+        1 => FrameKind::Request,
+        2 => FrameKind::Response,
+        3 => FrameKind::Refusal(PeerRefusal::from_code(detail)),
+        4 => FrameKind::Lost,
+        _ => FrameKind::Other(kind),
     };
     let body = frame.split_off(header - (length - frame.len()));
     let shard = frame.get_u32();
     let mut cluster = [0; 16];
     frame.copy_to_slice(&mut cluster);
-    let header = Header {
+    let header = FrameHeader {
         format,
         kind,
-        method: Method::from_code(method),
-        packed,
+        method: RpcMethod::from_code(method),
+        compressed,
         shard,
         cluster: ClusterId::from_bytes(cluster),
         sender: frame.get_u64(),
         target: frame.get_u64(),
         clock_ms: frame.get_u64(),
-        stamp_ms: frame.get_u64(),
-        room: frame.get_u64(),
-        request: frame.get_u64(),
+        timestamp_ms: frame.get_u64(),
+        free_bytes: frame.get_u64(),
+        request_id: frame.get_u64(),
     };
     Ok(Some((header, body)))
 }
@@ -253,26 +253,26 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(Header, Bytes)>, Fram
 mod tests {
     use super::*;
 
-    fn header() -> Header {
-        Header {
-            format: HIGHEST,
-            kind: Kind::Request,
-            method: Method::Append,
-            packed: false,
+    fn header() -> FrameHeader {
+        FrameHeader {
+            format: MAX_FORMAT,
+            kind: FrameKind::Request,
+            method: RpcMethod::Append,
+            compressed: false,
             shard: 9,
             cluster: ClusterId::from_bytes([7; 16]),
             sender: 1,
             target: 2,
             clock_ms: 3,
-            stamp_ms: 4,
-            room: 5,
-            request: 6,
+            timestamp_ms: 4,
+            free_bytes: 5,
+            request_id: 6,
         }
     }
 
     /// Golden bytes: members of two versions speak to each other.
     #[test]
-    fn the_bytes_of_a_frame_stay() {
+    fn frame_encoding_is_stable() {
         let mut bytes = BytesMut::new();
         write(&mut bytes, &header(), b"body");
         let mut golden = vec![0, 0, 0, 78, 3, 1, 2, 0, 0, 74, 0, 0, 0, 9];
@@ -283,18 +283,21 @@ mod tests {
         golden.extend(b"body");
         assert_eq!(bytes, golden);
         bytes.clear();
-        let packed = Header { packed: true, ..header() };
-        write(&mut bytes, &packed, b"body");
+        let compressed = FrameHeader {
+            compressed: true,
+            ..header()
+        };
+        write(&mut bytes, &compressed, b"body");
         *golden.get_mut(7).unwrap() = 1;
         assert_eq!(bytes, golden);
-        assert_eq!(read(&mut bytes), Ok(Some((packed, Bytes::from_static(b"body")))));
+        assert_eq!(read(&mut bytes), Ok(Some((compressed, Bytes::from_static(b"body")))));
     }
 
     #[test]
-    fn frames_come_out_as_they_went_in_however_the_bytes_come() {
+    fn frames_round_trip_when_read_byte_by_byte() {
         let mut sent = BytesMut::new();
-        let refusal = Header {
-            kind: Kind::Refusal(Refusal::NotMe),
+        let refusal = FrameHeader {
+            kind: FrameKind::Refusal(PeerRefusal::NotMe),
             ..header()
         };
         write(&mut sent, &header(), b"one");
@@ -321,22 +324,22 @@ mod tests {
         }
     }
 
-    fn changed(at: usize, value: u8) -> Result<Option<(Header, Bytes)>, FrameError> {
+    fn read_with_byte(offset: usize, value: u8) -> Result<Option<(FrameHeader, Bytes)>, FrameError> {
         let mut bytes = BytesMut::new();
         write(&mut bytes, &header(), b"body");
-        *bytes.get_mut(at).unwrap() = value;
+        *bytes.get_mut(offset).unwrap() = value;
         read(&mut bytes)
     }
 
     #[test]
-    fn other_formats_and_headers_that_do_not_fit_are_refused() {
-        for found in [LOWEST - 1, HIGHEST + 1] {
-            assert_eq!(changed(4, found), Err(FrameError::Format { found }));
+    fn unsupported_format_and_bad_header_length_are_rejected() {
+        for found in [MIN_FORMAT - 1, MAX_FORMAT + 1] {
+            assert_eq!(read_with_byte(4, found), Err(FrameError::Format { found }));
         }
         for header in [73, 79] {
             assert_eq!(
-                changed(9, header),
-                Err(FrameError::Header {
+                read_with_byte(9, header),
+                Err(FrameError::FrameHeader {
                     header: header.into(),
                     length: 78
                 })
@@ -345,13 +348,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_program_says_is_read_as_far_as_it_is_known() {
-        let read = |at, value| changed(at, value).unwrap().unwrap().0;
-        assert_eq!(read(5, 9).kind, Kind::Other(9));
-        assert_eq!(read(6, 99).method, Method::Unknown(99));
-        assert_eq!(read(7, 2).kind, Kind::Other(1), "something about the body that is not known");
+    fn frames_of_newer_versions_are_parsed() {
+        let read = |offset, value| read_with_byte(offset, value).unwrap().unwrap().0;
+        assert_eq!(read(5, 9).kind, FrameKind::Other(9));
+        assert_eq!(read(6, 99).method, RpcMethod::Unknown(99));
+        assert_eq!(read(7, 2).kind, FrameKind::Other(1), "something about the body that is not known");
         // Three more bytes of header.
-        let (header, body) = changed(9, 77).unwrap().unwrap();
+        let (header, body) = read_with_byte(9, 77).unwrap().unwrap();
         assert_eq!((header, body.as_ref()), (self::header(), b"y".as_slice()));
     }
 }

@@ -5,39 +5,39 @@ use futures::FutureExt;
 use prost::Message as _;
 
 use super::{
-    frame::{self, Kind},
+    compression,
+    frame::{self, FrameKind},
     hello,
-    own::Identified,
-    packing,
+    local_member::PeerInfo,
 };
 
-pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("frame", frame), ("hello", hello), ("packed", packed)];
+pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("frame", frame), ("hello", hello), ("packed", compressed)];
 
 /// Bytes as they come on a connection.
 fn frame(bytes: &[u8]) {
     let mut bytes = BytesMut::from(bytes);
     while let Ok(Some((header, body))) = frame::read(&mut bytes) {
-        let mut again = BytesMut::new();
-        frame::write(&mut again, &header, &body);
-        let read = frame::read(&mut again).unwrap().unwrap();
+        let mut encoded = BytesMut::new();
+        frame::write(&mut encoded, &header, &body);
+        let read = frame::read(&mut encoded).unwrap().unwrap();
         // Of what a later program says beside its kind, nothing is kept.
-        assert!(matches!(header.kind, Kind::Other(_)) || read == (header, body));
+        assert!(matches!(header.kind, FrameKind::Other(_)) || read == (header, body));
     }
 }
 
 fn hello(bytes: &[u8]) {
-    let _ = Identified::decode(bytes);
+    let _ = PeerInfo::decode(bytes);
     let read = |mut bytes: &[u8]| hello::read(&mut bytes).now_or_never().unwrap();
-    if let Ok(theirs) = read(bytes) {
-        assert_eq!(read(&theirs.encode()).as_ref(), Ok(&theirs));
+    if let Ok(decoded) = read(bytes) {
+        assert_eq!(read(&decoded.encode()).as_ref(), Ok(&decoded));
     }
 }
 
 /// A packed body; and a plain one, which is the same after it was packed.
-fn packed(bytes: &[u8]) {
+fn compressed(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);
-    let _ = packing::unpack(bytes.clone());
-    if let Some(packed) = packing::packed(&bytes) {
-        assert_eq!(packing::unpack(packed), Ok(bytes));
+    let _ = compression::decompress(bytes.clone());
+    if let Some(compressed) = compression::compress_block(&bytes) {
+        assert_eq!(compression::decompress(compressed), Ok(bytes));
     }
 }

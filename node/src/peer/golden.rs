@@ -13,6 +13,6 @@ pub(crate) fn check<'s>(file: &str, samples: impl Iterator<Item = (&'s str, &'s 
     if std::env::var_os("KVNODE_BLESS").is_some() {
         std::fs::write(&path, &lines).unwrap();
     }
-    let kept = std::fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(lines, kept, "KVNODE_BLESS=1 cargo test -p kvfleet-node --lib golden");
+    let expected = std::fs::read_to_string(&path).unwrap_or_default();
+    assert_eq!(lines, expected, "KVNODE_BLESS=1 cargo test -p kvfleet-node --lib golden");
 }

@@ -31,19 +31,19 @@ use tokio::{
 };
 
 use super::frame;
-use crate::logging::Sample;
+use crate::logging::LogSampler;
 
 const MAGIC: &[u8; 4] = b"kvhi";
 /// The longest hello that is read; today's are about 65 bytes.
-const MOST_BYTES: usize = 4 << 10;
+const MAX_HELLO_BYTES: usize = 4 << 10;
 /// How long the other end may take to say hello.
-pub(super) const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Members that are remembered: many times the size of a group, for those that were replaced.
-const MOST_KNOWN: usize = 64;
+const MAX_PEERS: usize = 64;
 
 /// What a member says of feature levels.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Levels {
+pub struct FeatureLevels {
     /// The lowest level of a group that it can be part of.
     #[prost(uint32, tag = "1")]
     pub lowest: u32,
@@ -52,7 +52,7 @@ pub struct Levels {
     pub highest: u32,
     /// Whether it asks the group not to raise its level.
     #[prost(bool, tag = "3")]
-    pub holds: bool,
+    pub hold_level: bool,
 }
 
 /// What a member says first.
@@ -75,9 +75,9 @@ pub(super) struct Hello {
     pub(super) name: String,
     /// The version of its program, for people.
     #[prost(string, tag = "7")]
-    pub(super) program: String,
+    pub(super) version: String,
     #[prost(message, required, tag = "8")]
-    pub(super) levels: Levels,
+    pub(super) levels: FeatureLevels,
 }
 
 impl Hello {
@@ -96,44 +96,44 @@ impl Hello {
 pub(super) enum HelloError {
     #[error(
         "member {} (program {}) speaks the wire formats {} to {}, and member {} (program {}) {} to {}: upgrade {}",
-        theirs.name, theirs.program, theirs.lowest, theirs.highest, own.name, own.program, own.lowest, own.highest,
-        if theirs.highest < own.lowest { &theirs.name } else { &own.name }
+        remote.name, remote.version, remote.lowest, remote.highest, local.name, local.version, local.lowest, local.highest,
+        if remote.highest < local.lowest { &remote.name } else { &local.name }
     )]
-    NoCommonFormat { own: Box<Hello>, theirs: Box<Hello> },
+    NoCommonFormat { local: Box<Hello>, remote: Box<Hello> },
     #[error("member {name} is of another cluster")]
     OtherCluster { name: String },
     #[error("it did not begin with a hello: it is no member, or it runs kvnode 0.1.0: stop all members and upgrade them together")]
     NoHello,
-    #[error("it said no hello within {LIMIT:?}")]
-    Late,
+    #[error("it said no hello within {HELLO_TIMEOUT:?}")]
+    TimedOut,
     #[error("the connection ended before the hello: {0}")]
-    Ended(String),
+    Closed(String),
 }
 
 /// Says hello for one member, and remembers what others said.
 #[derive(Debug)]
 pub(super) struct Greeter {
-    own: Hello,
-    members: Mutex<BTreeMap<u64, Known>>,
+    local: Hello,
+    members: Mutex<BTreeMap<u64, PeerRecord>>,
     /// The sender of each hello, for the dials that are under way.
     senders: broadcast::Sender<u64>,
     refused: AtomicU64,
-    strange: Sample,
+    error_log: LogSampler,
 }
 
 #[derive(Debug)]
-struct Known {
-    levels: Levels,
+struct PeerRecord {
+    levels: FeatureLevels,
     /// Why it was refused, if it was.
-    refused: Option<HelloError>,
-    at: Instant,
+    error: Option<HelloError>,
+    seen_at: Instant,
     /// The address from which it last dialed this member.
     source: Option<IpAddr>,
 }
 
 /// The result of an exchange of hellos.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Greeted {
+pub(super) struct Negotiated {
     /// The newest wire format that both ends know.
     pub(super) format: u8,
     /// The id of the other end.
@@ -141,24 +141,24 @@ pub(super) struct Greeted {
 }
 
 impl Greeter {
-    pub(super) fn new(own: Hello) -> Self {
+    pub(super) fn new(local: Hello) -> Self {
         Greeter {
-            own,
+            local,
             members: Mutex::default(),
-            senders: broadcast::Sender::new(MOST_KNOWN),
+            senders: broadcast::Sender::new(MAX_PEERS),
             refused: AtomicU64::new(0),
-            strange: Sample::new(),
+            error_log: LogSampler::new(),
         }
     }
 
-    pub(super) fn own(&self) -> &Hello {
-        &self.own
+    pub(super) fn local(&self) -> &Hello {
+        &self.local
     }
 
     /// What a member said of feature levels when it was last connected.
-    pub(super) fn levels_of(&self, member: u64) -> Option<Levels> {
+    pub(super) fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
         let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
-        members.get(&member).map(|known| known.levels)
+        members.get(&member).map(|record| record.levels)
     }
 
     /// The address from which `member` last dialed this member.
@@ -168,19 +168,19 @@ impl Greeter {
 
     /// Records that `member` has dialed from `source`.
     pub(super) fn set_source(&self, member: u64, source: IpAddr) {
-        if let Some(known) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
-            known.source = Some(source);
+        if let Some(record) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+            record.source = Some(source);
         }
     }
 
     /// Forgets a source at which `member` was not found, unless a newer one has replaced it.
     pub(super) fn forget_source(&self, member: u64, source: IpAddr) {
-        if let Some(known) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
-            known.source.take_if(|known| *known == source);
+        if let Some(current) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+            current.source.take_if(|current| *current == source);
         }
     }
 
-    /// An item for each hello of `member` from now on, whoever dialed. It ends for a reader that is [`MOST_KNOWN`] hellos behind.
+    /// An item for each hello of `member` from now on, whoever dialed. It ends for a reader that is [`MAX_PEERS`] hellos behind.
     pub(super) fn hellos_of(&self, member: u64) -> impl Stream<Item = ()> + use<> {
         stream::unfold(self.senders.subscribe(), move |mut senders| async move {
             while senders.recv().await.ok()? != member {}
@@ -194,22 +194,24 @@ impl Greeter {
     }
 
     /// Says hello and hears the other's.
-    pub(super) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: &mut S) -> Result<Greeted, HelloError> {
-        let greeted = async {
-            frame::send(stream, &self.own.encode()).await.map_err(ended)?;
+    pub(super) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: &mut S) -> Result<Negotiated, HelloError> {
+        let exchange = async {
+            frame::send(stream, &self.local.encode()).await.map_err(closed)?;
             read(stream).await
         };
-        let heard = tokio::time::timeout(LIMIT, greeted).await.unwrap_or(Err(HelloError::Late));
-        match heard {
-            Ok(theirs) => {
-                let (format, member) = (self.format_with(&theirs), theirs.sender);
-                self.remember(theirs, format.as_ref().err().cloned());
-                format.map(|format| Greeted { format, member })
+        let received = tokio::time::timeout(HELLO_TIMEOUT, exchange)
+            .await
+            .unwrap_or(Err(HelloError::TimedOut));
+        match received {
+            Ok(remote) => {
+                let (format, member) = (self.negotiate(&remote), remote.sender);
+                self.remember(remote, format.as_ref().err().cloned());
+                format.map(|format| Negotiated { format, member })
             }
             Err(error) => {
-                if !matches!(error, HelloError::Ended(_)) {
+                if !matches!(error, HelloError::Closed(_)) {
                     self.refused.fetch_add(1, Ordering::Relaxed);
-                    if let Some(left_out) = self.strange.due() {
+                    if let Some(left_out) = self.error_log.sample() {
                         tracing::warn!(%error, left_out, "a connection between members was refused");
                     }
                 }
@@ -218,85 +220,85 @@ impl Greeter {
         }
     }
 
-    pub(super) fn format_with(&self, theirs: &Hello) -> Result<u8, HelloError> {
-        if theirs.cluster != self.own.cluster {
-            return Err(HelloError::OtherCluster { name: theirs.name.clone() });
+    pub(super) fn negotiate(&self, remote: &Hello) -> Result<u8, HelloError> {
+        if remote.cluster != self.local.cluster {
+            return Err(HelloError::OtherCluster { name: remote.name.clone() });
         }
-        let common = theirs.highest.min(self.own.highest);
+        let common = remote.highest.min(self.local.highest);
         u8::try_from(common)
             .ok()
-            .filter(|_| common >= theirs.lowest.max(self.own.lowest))
+            .filter(|_| common >= remote.lowest.max(self.local.lowest))
             .ok_or_else(|| HelloError::NoCommonFormat {
-                own: Box::new(self.own.clone()),
-                theirs: Box::new(theirs.clone()),
+                local: Box::new(self.local.clone()),
+                remote: Box::new(remote.clone()),
             })
     }
 
     /// Whether a refusal was told: once per member, and again after it has changed.
-    pub(super) fn remember(&self, theirs: Hello, refused: Option<HelloError>) -> bool {
-        if refused.is_some() {
+    pub(super) fn remember(&self, remote: Hello, rejection: Option<HelloError>) -> bool {
+        if rejection.is_some() {
             self.refused.fetch_add(1, Ordering::Relaxed);
         }
-        let is_other = theirs.cluster != self.own.cluster || theirs.shard != self.own.shard;
+        let is_foreign = remote.cluster != self.local.cluster || remote.shard != self.local.shard;
         let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
-        let told = members.get(&theirs.sender).and_then(|known| known.refused.as_ref());
-        let news = refused.as_ref().filter(|error| told != Some(error));
-        if let Some(error) = news {
-            tracing::warn!(%error, member = format_args!("{:x}", theirs.sender), "a member and this one cannot speak to each other");
+        let previous = members.get(&remote.sender).and_then(|record| record.error.as_ref());
+        let new_error = rejection.as_ref().filter(|error| previous != Some(error));
+        if let Some(error) = new_error {
+            tracing::warn!(%error, member = format_args!("{:x}", remote.sender), "a member and this one cannot speak to each other");
         }
-        let is_told = news.is_some();
+        let was_logged = new_error.is_some();
         // The levels of another shard's members are nothing to this one.
-        if theirs.sender == 0 || (is_other && refused.is_none()) {
-            return is_told;
+        if remote.sender == 0 || (is_foreign && rejection.is_none()) {
+            return was_logged;
         }
-        if members.len() >= MOST_KNOWN
-            && !members.contains_key(&theirs.sender)
-            && let Some(oldest) = members.iter().min_by_key(|(_, known)| known.at).map(|(id, _)| *id)
+        if members.len() >= MAX_PEERS
+            && !members.contains_key(&remote.sender)
+            && let Some(oldest) = members.iter().min_by_key(|(_, record)| record.seen_at).map(|(id, _)| *id)
         {
             members.remove(&oldest);
         }
-        let known = Known {
-            levels: theirs.levels,
-            refused,
-            at: Instant::now(),
-            source: members.get(&theirs.sender).and_then(|known| known.source),
+        let record = PeerRecord {
+            levels: remote.levels,
+            error: rejection,
+            seen_at: Instant::now(),
+            source: members.get(&remote.sender).and_then(|record| record.source),
         };
-        members.insert(theirs.sender, known);
+        members.insert(remote.sender, record);
         // An error only says that no dial is under way.
-        let _ = self.senders.send(theirs.sender);
-        is_told
+        let _ = self.senders.send(remote.sender);
+        was_logged
     }
 }
 
 /// What this program says for a member.
-pub(super) fn of_this_program(cluster: ClusterId, shard: u32, sender: u64, name: &str, levels: Levels) -> Hello {
+pub(super) fn local_hello(cluster: ClusterId, shard: u32, sender: u64, name: &str, levels: FeatureLevels) -> Hello {
     Hello {
-        lowest: u32::from(frame::LOWEST),
-        highest: u32::from(frame::HIGHEST),
+        lowest: u32::from(frame::MIN_FORMAT),
+        highest: u32::from(frame::MAX_FORMAT),
         cluster: Bytes::copy_from_slice(cluster.as_bytes()),
         shard,
         sender,
         name: name.to_owned(),
-        program: env!("CARGO_PKG_VERSION").to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         levels,
     }
 }
 
-fn ended(error: io::Error) -> HelloError {
-    HelloError::Ended(error.to_string())
+fn closed(error: io::Error) -> HelloError {
+    HelloError::Closed(error.to_string())
 }
 
 pub(super) async fn read<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Hello, HelloError> {
     let mut magic = [0; MAGIC.len()];
-    stream.read_exact(&mut magic).await.map_err(ended)?;
+    stream.read_exact(&mut magic).await.map_err(closed)?;
     if magic != *MAGIC {
         return Err(HelloError::NoHello);
     }
-    let length = usize::from(stream.read_u16().await.map_err(ended)?);
-    if length > MOST_BYTES {
+    let length = usize::from(stream.read_u16().await.map_err(closed)?);
+    if length > MAX_HELLO_BYTES {
         return Err(HelloError::NoHello);
     }
     let mut message = vec![0; length];
-    stream.read_exact(&mut message).await.map_err(ended)?;
+    stream.read_exact(&mut message).await.map_err(closed)?;
     Hello::decode(Bytes::from(message)).map_err(|_| HelloError::NoHello)
 }

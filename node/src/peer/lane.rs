@@ -18,7 +18,7 @@ pub enum Lane {
 impl Lane {
     /// How long nothing may be heard while a caller waits for an answer before the connection counts as dead. The log's and the calls'
     /// limit is above the time that a slow disk may hold up a member (it exits after 3 s).
-    pub(super) const fn silence(self) -> Duration {
+    pub(super) const fn read_timeout(self) -> Duration {
         match self {
             Lane::Control => Duration::from_millis(900),
             Lane::Log | Lane::Calls | Lane::Snapshot => Duration::from_secs(4),

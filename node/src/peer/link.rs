@@ -18,20 +18,20 @@ use tokio::{
 };
 
 use super::{
-    connection::Connection,
+    connection::PeerConnection,
+    context::{Endpoints, PeerContext},
     error::CallError,
-    hello::Greeted,
+    hello::Negotiated,
     lane::Lane,
-    piggyback::{Ends, Piggyback},
 };
 use crate::runtime;
 
 /// How long connecting, the handshake and the hello may take.
-const DIAL_LIMIT: Duration = Duration::from_secs(2);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a failure the address is left alone for this long, doubled with each failure …
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
 /// … up to this: a member that comes back is found within a heartbeat or two.
-const LONGEST_PAUSE: Duration = Duration::from_millis(160);
+const MAX_BACKOFF: Duration = Duration::from_millis(160);
 /// The lifetime of a connection that another member has answered. It refuses every request, which tells callers that their member was
 /// replaced; but a cached name may lead there too, so the name is dialed again.
 const MISDIRECTED_LIFETIME: Duration = Duration::from_secs(1);
@@ -58,62 +58,62 @@ impl PeerAddress {
     }
 }
 
-pub(super) type Dialed = Result<Open, String>;
+pub(super) type DialResult = Result<Established, String>;
 
 /// An established connection.
 #[derive(Clone)]
-pub(super) struct Open {
-    connection: Arc<Connection>,
+pub(super) struct Established {
+    connection: Arc<PeerConnection>,
     /// Set when another member than the target has answered.
     expires: Option<Instant>,
 }
 
-impl Open {
+impl Established {
     pub(super) fn reaches_target(&self) -> bool {
         self.expires.is_none()
     }
 
     fn is_usable(&self) -> bool {
-        self.connection.is_open() && self.expires.is_none_or(|at| Instant::now() < at)
+        self.connection.is_open() && self.expires.is_none_or(|expiry| Instant::now() < expiry)
     }
 }
 
 /// How a connection is made: with mutual TLS over TCP, but for the simulation.
 pub(super) trait Dialer: Send + Sync {
-    /// Connects to `host:port`, makes sure that a member of the cluster answers, and [starts](Caller::start) the connection.
-    fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed>;
+    /// Connects to `host:port`, makes sure that a member of the cluster answers, and [starts](DialParams::start) the connection.
+    fn dial(&self, address: String, params: DialParams) -> BoxFuture<'static, DialResult>;
 }
 
 /// Who dials.
 #[derive(Clone)]
-pub(super) struct Caller {
-    pub(super) ends: Ends,
+pub(super) struct DialParams {
+    pub(super) endpoints: Endpoints,
     pub(super) lane: Lane,
-    pub(super) piggyback: Arc<Piggyback>,
+    pub(super) context: Arc<PeerContext>,
 }
 
-impl Caller {
+impl DialParams {
     /// Says hello on `stream`, which has been authenticated, and runs a connection over it.
     ///
     /// # Errors
     /// When the two ends know no common format.
-    pub(super) async fn start(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Dialed {
-        let Caller { ends, lane, piggyback } = self;
-        let Greeted { format, member } = piggyback.greeter.greet(&mut stream).await.map_err(|error| error.to_string())?;
-        let is_misdirected = ends.target != 0 && member != ends.target;
-        Ok(Open {
-            connection: Arc::new(Connection::start(stream, Ends { format, ..ends }, lane, piggyback)),
+    pub(super) async fn start(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> DialResult {
+        let DialParams { endpoints, lane, context } = self;
+        let Negotiated { format, member } = context.greeter.greet(&mut stream).await.map_err(|error| error.to_string())?;
+        let is_misdirected = endpoints.target != 0 && member != endpoints.target;
+        Ok(Established {
+            connection: Arc::new(PeerConnection::start(stream, Endpoints { format, ..endpoints }, lane, context)),
             expires: is_misdirected.then(|| Instant::now() + MISDIRECTED_LIFETIME),
         })
     }
 }
 
-enum Slot {
+enum LinkState {
     Idle,
-    Dialing(Shared<BoxFuture<'static, Dialed>>),
-    Open(Open),
+    Dialing(Shared<BoxFuture<'static, DialResult>>),
+    Open(Established),
     /// The last attempt failed.
-    Paused {
+    Backoff {
         until: Instant,
         reason: String,
     },
@@ -122,39 +122,39 @@ enum Slot {
 /// One lane to one member.
 pub(super) struct Link {
     pub(super) peer: PeerAddress,
-    caller: Caller,
-    slot: Mutex<Slot>,
+    params: DialParams,
+    state: Mutex<LinkState>,
     failures: Mutex<u32>,
 }
 
 impl Link {
-    pub(super) fn new(peer: PeerAddress, caller: Caller) -> Self {
+    pub(super) fn new(peer: PeerAddress, params: DialParams) -> Self {
         Link {
             peer,
-            caller,
-            slot: Mutex::new(Slot::Idle),
+            params,
+            state: Mutex::new(LinkState::Idle),
             failures: Mutex::new(0),
         }
     }
 
-    fn slot(&self) -> MutexGuard<'_, Slot> {
-        self.slot.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, LinkState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// An open connection, dialed if there is none.
     ///
     /// # Errors
     /// Why there is none. Nothing was sent.
-    pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Result<Arc<Connection>, String> {
+    pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Result<Arc<PeerConnection>, String> {
         let dialing = {
-            let mut slot = self.slot();
-            match &*slot {
-                Slot::Open(open) if open.is_usable() => return Ok(Arc::clone(&open.connection)),
-                Slot::Paused { until, reason } if Instant::now() < *until => return Err(reason.clone()),
-                Slot::Dialing(dialing) => dialing.clone(),
-                Slot::Idle | Slot::Open(_) | Slot::Paused { .. } => {
+            let mut state = self.state();
+            match &*state {
+                LinkState::Open(open) if open.is_usable() => return Ok(Arc::clone(&open.connection)),
+                LinkState::Backoff { until, reason } if Instant::now() < *until => return Err(reason.clone()),
+                LinkState::Dialing(dialing) => dialing.clone(),
+                LinkState::Idle | LinkState::Open(_) | LinkState::Backoff { .. } => {
                     let dialing = self.dial(dialer);
-                    *slot = Slot::Dialing(dialing.clone());
+                    *state = LinkState::Dialing(dialing.clone());
                     dialing
                 }
             }
@@ -162,42 +162,42 @@ impl Link {
         dialing.await.map(|open| open.connection)
     }
 
-    fn dial(self: &Arc<Self>, dialer: &dyn Dialer) -> Shared<BoxFuture<'static, Dialed>> {
+    fn dial(self: &Arc<Self>, dialer: &dyn Dialer) -> Shared<BoxFuture<'static, DialResult>> {
         let link = Arc::clone(self);
-        let dialing = dialer.dial(self.peer.address.clone(), self.caller.clone());
+        let dialing = dialer.dial(self.peer.address.clone(), self.params.clone());
         let task = runtime::spawn(async move {
-            let dialed = tokio::time::timeout(DIAL_LIMIT, dialing).await;
-            let dialed = dialed.unwrap_or_else(|_| Err(format!("no connection, or no hello, within {DIAL_LIMIT:?}")));
+            let result = tokio::time::timeout(DIAL_TIMEOUT, dialing).await;
+            let result = result.unwrap_or_else(|_| Err(format!("no connection, or no hello, within {DIAL_TIMEOUT:?}")));
             let mut failures = link.failures.lock().unwrap_or_else(PoisonError::into_inner);
-            *link.slot() = match &dialed {
+            *link.state() = match &result {
                 Ok(open) => {
                     *failures = 0;
                     if open.reaches_target() {
-                        link.caller.piggyback.states.up(link.peer.id, &link.peer.address);
+                        link.params.context.states.up(link.peer.id, &link.peer.address);
                     } else {
-                        link.caller
-                            .piggyback
+                        link.params
+                            .context
                             .states
                             .down(link.peer.id, &link.peer.address, "another member answers at its address");
                     }
-                    Slot::Open(open.clone())
+                    LinkState::Open(open.clone())
                 }
                 Err(reason) => {
-                    let pause = LONGEST_PAUSE.min(FIRST_PAUSE.saturating_mul(1 << (*failures).min(8)));
+                    let backoff = MAX_BACKOFF.min(MIN_BACKOFF.saturating_mul(1 << (*failures).min(8)));
                     *failures = failures.saturating_add(1);
                     // Who asks for a name says itself what became of it.
                     if *failures == 1 && link.peer.id != 0 {
-                        link.caller.piggyback.states.down(link.peer.id, &link.peer.address, reason);
+                        link.params.context.states.down(link.peer.id, &link.peer.address, reason);
                     }
-                    Slot::Paused {
-                        until: Instant::now() + pause,
+                    LinkState::Backoff {
+                        until: Instant::now() + backoff,
                         reason: reason.clone(),
                     }
                 }
             };
-            dialed
+            result
         });
-        task.map(|dialed| dialed.unwrap_or_else(|error| Err(error.to_string())))
+        task.map(|result| result.unwrap_or_else(|error| Err(error.to_string())))
             .boxed()
             .shared()
     }

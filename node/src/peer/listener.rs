@@ -13,59 +13,61 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use super::{own::Own, session};
+use super::{local_member::LocalMember, session};
 use crate::{
-    logging::Sample,
+    logging::LogSampler,
     net::{
-        connections::{Roster, Seat},
+        connections::{ConnectionLimiter, ConnectionSlot},
         tls::TlsDirectory,
     },
-    runtime::descriptors::Shares,
+    runtime::descriptors::FdBudget,
 };
 
 /// How long a caller may take to show its certificate.
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a caller with a certificate waits for another session to end. Seven members with four connections each are 24; a port's share is room
 /// for as many old ones that have not ended yet.
-const SESSION_LIMIT: Duration = Duration::from_secs(5);
+const SESSION_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What sessions share.
-struct Port {
+struct Acceptor {
     tls: TlsDirectory,
-    own: Arc<Own>,
+    local: Arc<LocalMember>,
     sessions: Arc<Semaphore>,
-    refused: Sample,
+    error_log: LogSampler,
 }
 
 /// Accepts until the task is aborted; its sessions end with it.
-pub(super) async fn run(listener: TcpListener, tls: TlsDirectory, own: Arc<Own>) {
-    let most = Shares::now().other;
-    let strangers = Roster::new("peer", most);
-    let port = Arc::new(Port {
+pub(super) async fn run(listener: TcpListener, tls: TlsDirectory, local: Arc<LocalMember>) {
+    let limit = FdBudget::current().other;
+    let unauthenticated = ConnectionLimiter::new("peer", limit);
+    let acceptor = Arc::new(Acceptor {
         tls,
-        own,
-        sessions: Arc::new(Semaphore::new(most)),
-        refused: Sample::new(),
+        local,
+        sessions: Arc::new(Semaphore::new(limit)),
+        error_log: LogSampler::new(),
     });
     let mut sessions = JoinSet::new();
     loop {
         while sessions.try_join_next().is_some() {}
-        let (stream, caller, seat) = strangers.accept(&listener).await;
-        let (number, port) = (seat.number(), Arc::clone(&port));
-        let task = sessions.spawn(async move { port.session(stream, caller, seat).await });
-        strangers.seated(number, task);
+        let (stream, caller, slot) = unauthenticated.accept(&listener).await;
+        let (id, acceptor) = (slot.id(), Arc::clone(&acceptor));
+        let task = sessions.spawn(async move { acceptor.session(stream, caller, slot).await });
+        unauthenticated.set_task(id, task);
     }
 }
 
-impl Port {
-    async fn session(&self, stream: TcpStream, caller: SocketAddr, seat: Seat) {
+impl Acceptor {
+    async fn session(&self, stream: TcpStream, caller: SocketAddr, slot: ConnectionSlot) {
         let Some(stream) = self.handshake(stream, caller).await else {
             return;
         };
         // No stranger any more.
-        drop(seat);
-        let Some(_place) = self.place(caller).await else { return };
-        let reason = session::serve(stream, &self.own, Some(caller.ip())).await;
+        drop(slot);
+        let Some(_permit) = self.acquire_session(caller).await else {
+            return;
+        };
+        let reason = session::serve(stream, &self.local, Some(caller.ip())).await;
         tracing::debug!(%caller, reason, "a peer connection ended");
     }
 
@@ -75,27 +77,27 @@ impl Port {
             return None;
         }
         let handshake = TlsAcceptor::from(self.tls.peer_port()).accept(stream);
-        let reason = match tokio::time::timeout(HANDSHAKE_LIMIT, handshake).await {
+        let reason = match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => return Some(stream),
             Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 tracing::debug!(%caller, "a caller of the peer port left before it showed a certificate");
                 return None;
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it showed no certificate within {HANDSHAKE_LIMIT:?}"),
+            Err(_) => format!("it showed no certificate within {HANDSHAKE_TIMEOUT:?}"),
         };
-        if let Some(left_out) = self.refused.due() {
+        if let Some(left_out) = self.error_log.sample() {
             tracing::warn!(%caller, reason, left_out, "a caller of the peer port was refused");
         }
         None
     }
 
-    async fn place(&self, caller: SocketAddr) -> Option<OwnedSemaphorePermit> {
-        let place = Arc::clone(&self.sessions).acquire_owned();
-        match tokio::time::timeout(SESSION_LIMIT, place).await {
-            Ok(Ok(place)) => Some(place),
+    async fn acquire_session(&self, caller: SocketAddr) -> Option<OwnedSemaphorePermit> {
+        let permit = Arc::clone(&self.sessions).acquire_owned();
+        match tokio::time::timeout(SESSION_WAIT_TIMEOUT, permit).await {
+            Ok(Ok(permit)) => Some(permit),
             _ => {
-                if let Some(left_out) = self.refused.due() {
+                if let Some(left_out) = self.error_log.sample() {
                     tracing::warn!(%caller, left_out, "a member has more connections to the peer port than it can need");
                 }
                 None

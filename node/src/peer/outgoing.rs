@@ -7,21 +7,21 @@ use tokio::{
 };
 
 use super::{
-    frame::{self, Header, Kind, Method},
-    packing::Body,
-    piggyback::{Ends, Piggyback},
+    compression::WireBody,
+    context::{Endpoints, PeerContext},
+    frame::{self, FrameHeader, FrameKind, RpcMethod},
 };
 
 /// Frames that wait are written together up to this many bytes.
-const WRITE_BYTES: usize = 256 << 10;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// A frame that waits.
 #[derive(Debug)]
-pub(super) struct Outgoing {
-    pub(super) kind: Kind,
-    pub(super) method: Method,
-    pub(super) request: u64,
-    pub(super) body: Body,
+pub(super) struct OutgoingFrame {
+    pub(super) kind: FrameKind,
+    pub(super) method: RpcMethod,
+    pub(super) request_id: u64,
+    pub(super) body: WireBody,
     /// For the memory of the body.
     pub(super) permit: Option<OwnedSemaphorePermit>,
 }
@@ -29,34 +29,38 @@ pub(super) struct Outgoing {
 /// Sends until the connection ends; the reason is for the log.
 pub(super) async fn send<W: AsyncWrite + Unpin>(
     mut writer: W,
-    ends: Ends,
-    piggyback: &Piggyback,
-    mut waiting: mpsc::UnboundedReceiver<Outgoing>,
+    endpoints: Endpoints,
+    context: &PeerContext,
+    mut queue: mpsc::UnboundedReceiver<OutgoingFrame>,
 ) -> String {
     let mut bytes = BytesMut::new();
     let mut permits = Vec::new();
-    while let Some(first) = waiting.recv().await {
+    while let Some(first) = queue.recv().await {
         let mut next = Some(first);
         while let Some(outgoing) = next {
-            let (clock_ms, stamp_ms) = piggyback.clock.speak();
-            let header = Header {
-                format: ends.format,
+            let (clock_ms, timestamp_ms) = context.clock.frame_times();
+            let header = FrameHeader {
+                format: endpoints.format,
                 kind: outgoing.kind,
                 method: outgoing.method,
-                packed: outgoing.body.packed,
-                shard: ends.shard,
-                cluster: ends.cluster,
-                sender: ends.sender,
-                target: ends.target,
+                compressed: outgoing.body.compressed,
+                shard: endpoints.shard,
+                cluster: endpoints.cluster,
+                sender: endpoints.sender,
+                target: endpoints.target,
                 clock_ms,
-                stamp_ms,
-                room: piggyback.space.advertised(),
-                request: outgoing.request,
+                timestamp_ms,
+                free_bytes: context.space.advertised(),
+                request_id: outgoing.request_id,
             };
             frame::write(&mut bytes, &header, &outgoing.body.bytes);
-            piggyback.packing.count_sent(&outgoing.body);
+            context.compressor.count_sent(&outgoing.body);
             permits.extend(outgoing.permit);
-            next = if bytes.len() < WRITE_BYTES { waiting.try_recv().ok() } else { None };
+            next = if bytes.len() < MAX_BATCH_BYTES {
+                queue.try_recv().ok()
+            } else {
+                None
+            };
         }
         if let Err(error) = frame::send(&mut writer, &bytes).await {
             return error.to_string();
@@ -64,7 +68,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(
         // Only now have the bodies left memory.
         permits.clear();
         bytes.clear();
-        if bytes.capacity() > 4 * WRITE_BYTES {
+        if bytes.capacity() > 4 * MAX_BATCH_BYTES {
             bytes = BytesMut::new();
         }
     }

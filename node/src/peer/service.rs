@@ -1,5 +1,5 @@
 //! What answers the requests of other members. In: requests, which the connection has checked to be for this very member. Out: their
-//! answers, by way of a [`Reply`] each. Absent: what a request does (`raft`).
+//! answers, by way of a [`Responder`] each. Absent: what a request does (`raft`).
 
 use std::sync::Arc;
 
@@ -7,22 +7,22 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::{
-    error::Refusal,
-    frame::{HEADER_BYTES, Kind, MAX_FRAME_BYTES, Method},
-    outgoing::Outgoing,
-    packing::{self, Body},
-    piggyback::Piggyback,
+    compression::{self, WireBody},
+    context::PeerContext,
+    error::PeerRefusal,
+    frame::{FrameKind, HEADER_BYTES, MAX_FRAME_BYTES, RpcMethod},
+    outgoing::OutgoingFrame,
 };
 use crate::runtime;
 
 /// What this member does for others. Called on the connection's task: it hands work on and returns.
-pub trait Service: Send + Sync + 'static {
+pub trait PeerService: Send + Sync + 'static {
     /// One request. Those of one connection come in the order in which they were sent. Dropping `reply` unanswered tells the asker that the
     /// outcome is unknown.
-    fn serve(&self, request: Request, reply: Reply);
+    fn serve(&self, request: PeerRequest, reply: Responder);
 
     /// The appends of one connection of lane `Log`, in order. They are answered in the order that the service likes.
-    fn appends(&self, requests: mpsc::Receiver<(Request, Reply)>);
+    fn serve_appends(&self, requests: mpsc::Receiver<(PeerRequest, Responder)>);
 
     /// Whether this member has never been part of a group.
     fn is_blank(&self) -> bool;
@@ -30,27 +30,27 @@ pub trait Service: Send + Sync + 'static {
 
 /// A request for this member.
 #[derive(Debug)]
-pub struct Request {
+pub struct PeerRequest {
     /// The id of the member that asks.
     pub sender: u64,
     /// What it asks.
-    pub method: Method,
+    pub method: RpcMethod,
     /// The rest.
     pub body: Bytes,
 }
 
 /// Where the answer to one request goes.
 #[derive(Debug)]
-pub struct Reply {
-    pub(super) outgoing: mpsc::UnboundedSender<Outgoing>,
-    pub(super) method: Method,
-    pub(super) request: u64,
-    pub(super) answered: bool,
-    pub(super) piggyback: Arc<Piggyback>,
+pub struct Responder {
+    pub(super) outgoing: mpsc::UnboundedSender<OutgoingFrame>,
+    pub(super) method: RpcMethod,
+    pub(super) request_id: u64,
+    pub(super) responded: bool,
+    pub(super) context: Arc<PeerContext>,
     pub(super) _permit: OwnedSemaphorePermit,
 }
 
-impl Reply {
+impl Responder {
     /// Answers.
     pub fn send(self, body: Bytes) {
         if body.len() > MAX_FRAME_BYTES - HEADER_BYTES {
@@ -58,44 +58,44 @@ impl Reply {
             tracing::error!(method = ?self.method, bytes = body.len(), "an answer to another member is too large to be sent; please report this");
             return;
         }
-        if self.piggyback.packing.takes_long(&body) {
+        if self.context.compressor.should_offload(&body) {
             drop(runtime::spawn(async move {
-                let body = packing::pack_aside(&self.piggyback.packing, body).await;
-                self.finish(Kind::Answer, body);
+                let body = compression::compress_async(&self.context.compressor, body).await;
+                self.finish(FrameKind::Response, body);
             }));
             return;
         }
-        let body = self.piggyback.packing.pack(body);
-        self.finish(Kind::Answer, body);
+        let body = self.context.compressor.compress(body);
+        self.finish(FrameKind::Response, body);
     }
 
     /// Says that nothing was done.
-    pub fn refuse(self, refusal: Refusal) {
-        self.finish(Kind::Refusal(refusal), Body::plain(Bytes::new()));
+    pub fn refuse(self, refusal: PeerRefusal) {
+        self.finish(FrameKind::Refusal(refusal), WireBody::raw(Bytes::new()));
     }
 
-    fn finish(mut self, kind: Kind, body: Body) {
-        self.answered = true;
-        self.put(kind, body);
+    fn finish(mut self, kind: FrameKind, body: WireBody) {
+        self.responded = true;
+        self.enqueue(kind, body);
     }
 
-    fn put(&self, kind: Kind, body: Body) {
+    fn enqueue(&self, kind: FrameKind, body: WireBody) {
         // If the connection has ended, so has the wait for the answer.
-        let _ = self.outgoing.send(Outgoing {
+        let _ = self.outgoing.send(OutgoingFrame {
             kind,
             method: self.method,
-            request: self.request,
+            request_id: self.request_id,
             body,
             permit: None,
         });
     }
 }
 
-impl Drop for Reply {
+impl Drop for Responder {
     fn drop(&mut self) {
-        if !self.answered {
+        if !self.responded {
             // Whether something was done before the work was dropped is not known here, so this is no refusal.
-            self.put(Kind::Lost, Body::plain(Bytes::new()));
+            self.enqueue(FrameKind::Lost, WireBody::raw(Bytes::new()));
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The answering end of one connection. In: a caller that has shown a certificate of this cluster's members. Out: its requests, checked
-//! to be for this very member, handed to the [`Service`]; and its answers. Absent: what a request does.
+//! to be for this very member, handed to the [`PeerService`]; and its answers. Absent: what a request does.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -10,44 +10,44 @@ use tokio::{
 };
 
 use super::{
-    budget::Budget,
-    error::Refusal,
-    frame::{self, Header, Kind, Method},
-    hello::Greeted,
-    outgoing::{self, Outgoing},
-    own::Own,
-    packing,
-    service::{Reply, Request, Service},
+    budget::MemoryBudget,
+    compression,
+    error::PeerRefusal,
+    frame::{self, FrameHeader, FrameKind, RpcMethod},
+    hello::Negotiated,
+    local_member::LocalMember,
+    outgoing::{self, OutgoingFrame},
+    service::{PeerRequest, PeerService, Responder},
 };
 
 /// A caller that has not been heard for this long is gone: callers use idle connections every minute.
-const IDLE_LIMIT: Duration = Duration::from_secs(180);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
 /// How many appends of one connection may wait for the log; then the caller is held up.
-const APPENDS: usize = 64;
+const MAX_QUEUED_APPENDS: usize = 64;
 
 /// Serves one connection until it ends; the reason is for the log. `source` is the address of the caller.
-pub(super) async fn serve<S>(mut stream: S, own: &Own, source: Option<IpAddr>) -> String
+pub(super) async fn serve<S>(mut stream: S, local: &LocalMember, source: Option<IpAddr>) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Greeted { format, member } = match own.piggyback.greeter.greet(&mut stream).await {
-        Ok(greeted) => greeted,
+    let Negotiated { format, member } = match local.context.greeter.greet(&mut stream).await {
+        Ok(negotiated) => negotiated,
         Err(error) => return error.to_string(),
     };
     if let Some(source) = source {
-        own.piggyback.greeter.set_source(member, source);
+        local.context.greeter.set_source(member, source);
     }
     let (reader, writer) = tokio::io::split(stream);
-    let (outgoing, waiting) = mpsc::unbounded_channel();
+    let (outgoing, queue) = mpsc::unbounded_channel();
     tokio::select! {
-        reason = receive(reader, own, outgoing) => reason,
-        reason = outgoing::send(writer, own.ends(format, 0), &own.piggyback, waiting) => reason,
+        reason = receive(reader, local, outgoing) => reason,
+        reason = outgoing::send(writer, local.endpoints(format, 0), &local.context, queue) => reason,
     }
 }
 
-async fn receive<R: AsyncRead + Unpin>(mut reader: R, own: &Own, outgoing: mpsc::UnboundedSender<Outgoing>) -> String {
+async fn receive<R: AsyncRead + Unpin>(mut reader: R, local: &LocalMember, outgoing: mpsc::UnboundedSender<OutgoingFrame>) -> String {
     let mut bytes = BytesMut::new();
-    let budget = Budget::new();
+    let budget = MemoryBudget::new();
     let mut appends = None;
     loop {
         loop {
@@ -56,94 +56,94 @@ async fn receive<R: AsyncRead + Unpin>(mut reader: R, own: &Own, outgoing: mpsc:
                 Ok(None) => break,
                 Err(error) => return error.to_string(),
             };
-            if let Err(reason) = dispatch(header, body, own, &outgoing, &budget, &mut appends).await {
+            if let Err(reason) = dispatch(header, body, local, &outgoing, &budget, &mut appends).await {
                 return reason;
             }
         }
-        match tokio::time::timeout(IDLE_LIMIT, reader.read_buf(&mut bytes)).await {
+        match tokio::time::timeout(IDLE_TIMEOUT, reader.read_buf(&mut bytes)).await {
             Ok(Ok(0)) => return "the caller closed it".to_owned(),
             Ok(Ok(_)) => {}
             Ok(Err(error)) => return error.to_string(),
-            Err(_) => return format!("nothing was heard for {IDLE_LIMIT:?}"),
+            Err(_) => return format!("nothing was heard for {IDLE_TIMEOUT:?}"),
         }
     }
 }
 
 /// The service that the appends of a connection go to, and the way there.
-type Appends = (Arc<dyn Service>, mpsc::Sender<(Request, Reply)>);
+type AppendStream = (Arc<dyn PeerService>, mpsc::Sender<(PeerRequest, Responder)>);
 
 /// Checks who a frame is for before anything else is done with it: nothing of a frame for another member is believed, not even its clock.
 async fn dispatch(
-    header: Header,
+    header: FrameHeader,
     body: Bytes,
-    own: &Own,
-    outgoing: &mpsc::UnboundedSender<Outgoing>,
-    budget: &Budget,
-    appends: &mut Option<Appends>,
+    local: &LocalMember,
+    outgoing: &mpsc::UnboundedSender<OutgoingFrame>,
+    budget: &MemoryBudget,
+    appends: &mut Option<AppendStream>,
 ) -> Result<(), String> {
-    if !matches!(header.kind, Kind::Request | Kind::Other(_)) {
+    if !matches!(header.kind, FrameKind::Request | FrameKind::Other(_)) {
         return Err("the caller sent an answer where it should ask".to_owned());
     }
-    let wire = body.len();
-    let plain = if header.packed {
-        packing::plain_length(&body).map_err(|error| error.to_string())?
+    let wire_len = body.len();
+    let raw_len = if header.compressed {
+        compression::raw_length(&body).map_err(|error| error.to_string())?
     } else {
-        wire
+        wire_len
     };
     let method = header.method;
-    let reply = Reply {
-        _permit: budget.take(plain).await,
+    let reply = Responder {
+        _permit: budget.acquire(raw_len).await,
         outgoing: outgoing.clone(),
         method,
-        request: header.request,
-        answered: false,
-        piggyback: Arc::clone(&own.piggyback),
+        request_id: header.request_id,
+        responded: false,
+        context: Arc::clone(&local.context),
     };
-    if header.cluster != own.cluster {
-        reply.refuse(Refusal::OtherCluster);
+    if header.cluster != local.cluster {
+        reply.refuse(PeerRefusal::OtherCluster);
         return Ok(());
     }
-    let asks_name = method == Method::Identify && header.target == 0;
-    if header.target != own.id && !asks_name {
-        reply.refuse(Refusal::NotMe);
+    let is_discovery = method == RpcMethod::Identify && header.target == 0;
+    if header.target != local.id && !is_discovery {
+        reply.refuse(PeerRefusal::NotMe);
         return Ok(());
     }
     // Who asks for the name of another shard's member is told its shard with it.
-    if header.shard != own.shard && !asks_name {
-        reply.refuse(Refusal::OtherShard);
+    if header.shard != local.shard && !is_discovery {
+        reply.refuse(PeerRefusal::OtherShard);
         return Ok(());
     }
-    if !asks_name {
-        own.piggyback.hear(&header);
+    if !is_discovery {
+        local.context.observe(&header);
     }
-    if header.kind != Kind::Request {
-        reply.refuse(Refusal::Unknown);
+    if header.kind != FrameKind::Request {
+        reply.refuse(PeerRefusal::Unknown);
         return Ok(());
     }
-    own.piggyback.packing.count_received(wire, plain);
-    let body = if header.packed {
-        packing::unpack_aside(body).await.map_err(|error| error.to_string())?
+    local.context.compressor.count_received(wire_len, raw_len);
+    let body = if header.compressed {
+        compression::decompress_async(body).await.map_err(|error| error.to_string())?
     } else {
         body
     };
-    let request = Request {
+    let request = PeerRequest {
         sender: header.sender,
         method,
         body,
     };
-    match (method, own.service()) {
-        (Method::Unknown(_), _) => reply.refuse(Refusal::Unknown),
-        (Method::Ping, _) => reply.send(Bytes::new()),
-        (_, None) => reply.refuse(Refusal::Closed),
-        (Method::Identify, Some(service)) => reply.send(own.identify(service.is_blank())),
-        (Method::Append, Some(service)) if request.body.first() == Some(&LOG_STREAM) => {
+    match (method, local.service()) {
+        (RpcMethod::Unknown(_), _) => reply.refuse(PeerRefusal::Unknown),
+        (RpcMethod::Ping, _) => reply.send(Bytes::new()),
+        (_, None) => reply.refuse(PeerRefusal::Closed),
+        (RpcMethod::Identify, Some(service)) => reply.send(local.identify(service.is_blank())),
+        (RpcMethod::Append, Some(service)) if request.body.first() == Some(&LOG_STREAM) => {
             // A new service (the member's group was started again) gets a stream of its own.
-            let same = appends
+            let is_current = appends
                 .as_ref()
-                .is_some_and(|(held, queue)| Arc::ptr_eq(held, &service) && !queue.is_closed());
-            if !same {
-                let (queue, requests) = mpsc::channel(APPENDS);
-                service.appends(requests);
+                .is_some_and(|(current, queue)| Arc::ptr_eq(current, &service) && !queue.is_closed());
+            if !is_current {
+                let (queue, requests) = mpsc::channel(MAX_QUEUED_APPENDS);
+                service.serve_appends(requests);
                 *appends = Some((service, queue));
             }
             if let Some((_, queue)) = appends {

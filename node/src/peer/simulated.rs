@@ -12,20 +12,20 @@ use tokio::{
 };
 
 use super::{
-    link::{Caller, Dialed, Dialer},
-    own::{Own, TransportSettings},
+    link::{DialParams, DialResult, Dialer},
+    local_member::{LocalMember, TransportSettings},
     session,
-    transport::{Port, Transport},
+    transport::{PeerPort, Transport},
 };
 
 /// Answers all who connect to a member.
 #[derive(Clone)]
-pub(crate) struct Answering(Arc<Own>);
+pub(crate) struct SimServer(Arc<LocalMember>);
 
-impl Answering {
+impl SimServer {
     /// For the member of these settings.
     pub(crate) fn new(settings: TransportSettings) -> Self {
-        Answering(Arc::new(Own::new(settings)))
+        SimServer(Arc::new(LocalMember::new(settings)))
     }
 
     /// Serves one caller until it leaves; the reason is for the log.
@@ -34,15 +34,15 @@ impl Answering {
     }
 
     /// The member's transport, which calls others through `connect`. `listening` is aborted when it closes.
-    pub(crate) fn transport<C>(&self, connect: C, local: SocketAddr, listening: JoinHandle<()>) -> Transport
+    pub(crate) fn transport<C>(&self, connect: C, local_addr: SocketAddr, task: JoinHandle<()>) -> Transport
     where
         C: Connect,
     {
-        let port = Port {
+        let port = PeerPort {
             dialer: Box::new(StreamDialer(Arc::new(connect))),
-            local,
-            listener: listening.abort_handle(),
-            listening: Mutex::new(Some(listening)),
+            local_addr,
+            listener: task.abort_handle(),
+            task: Mutex::new(Some(task)),
         };
         Transport::new(Arc::clone(&self.0), Some(port))
     }
@@ -58,11 +58,11 @@ pub(crate) trait Connect: Send + Sync + 'static {
 struct StreamDialer<C>(Arc<C>);
 
 impl<C: Connect> Dialer for StreamDialer<C> {
-    fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
+    fn dial(&self, address: String, params: DialParams) -> BoxFuture<'static, DialResult> {
         let connect = Arc::clone(&self.0);
         async move {
             let stream = connect.connect(&address).await.map_err(|error| error.to_string())?;
-            caller.start(stream).await
+            params.start(stream).await
         }
         .boxed()
     }

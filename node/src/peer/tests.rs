@@ -1,8 +1,8 @@
 //! What a member makes of peers that speak otherwise than it does: over real sockets, the other end by hand.
 
-mod bytes;
 mod frames;
-mod greeting;
+mod golden_frames;
+mod hellos;
 mod stale_names;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -20,42 +20,42 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use super::{
-    Levels, PeerAddress, Reply, Request, Service, Transport, TransportSettings,
-    frame::{self, Header, Kind, Method},
+    FeatureLevels, PeerAddress, PeerRequest, PeerService, Responder, Transport, TransportSettings,
+    frame::{self, FrameHeader, FrameKind, RpcMethod},
     hello::{self, Hello},
 };
 use crate::net::tls::TlsDirectory;
 
 const CLUSTER: ClusterId = ClusterId::from_bytes([0x5c; 16]);
 /// The member under test.
-const OWN: u64 = 0x11;
+const LOCAL: u64 = 0x11;
 /// The one that is played.
-const OTHER: u64 = 0x22;
+const REMOTE: u64 = 0x22;
 
-fn soon() -> Instant {
+fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
 /// Answers every request with its own body.
 struct Echo;
 
-impl Service for Echo {
-    fn serve(&self, request: Request, reply: Reply) {
+impl PeerService for Echo {
+    fn serve(&self, request: PeerRequest, reply: Responder) {
         reply.send(request.body);
     }
 
-    fn appends(&self, _requests: mpsc::Receiver<(Request, Reply)>) {}
+    fn serve_appends(&self, _requests: mpsc::Receiver<(PeerRequest, Responder)>) {}
 
     fn is_blank(&self) -> bool {
         true
     }
 }
 
-const fn levels(highest: u32) -> Levels {
-    Levels {
+const fn levels(highest: u32) -> FeatureLevels {
+    FeatureLevels {
         lowest: 1,
         highest,
-        holds: false,
+        hold_level: false,
     }
 }
 
@@ -74,19 +74,19 @@ fn hello_of(lowest: u32, highest: u32) -> Hello {
     Hello {
         lowest,
         highest,
-        program: "9.9.9".to_owned(),
-        ..hello::of_this_program(CLUSTER, 0, OTHER, "m22", levels(7))
+        version: "9.9.9".to_owned(),
+        ..hello::local_hello(CLUSTER, 0, REMOTE, "m22", levels(7))
     }
 }
 
 /// Certificates of one cluster.
-struct Net {
+struct TestNetwork {
     path: PathBuf,
     /// It goes with the last of its readers.
     _directory: TempDir,
 }
 
-impl Net {
+impl TestNetwork {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tls");
@@ -100,7 +100,7 @@ impl Net {
         std::fs::write(path.join("ca.crt"), &authority.pair().certificate).unwrap();
         std::fs::write(path.join("tls.crt"), issued.certificate).unwrap();
         std::fs::write(path.join("tls.key"), issued.key).unwrap();
-        Net {
+        TestNetwork {
             path,
             _directory: directory,
         }
@@ -116,52 +116,52 @@ impl Net {
         transport
     }
 
-    async fn dial(&self, to: &Transport) -> Raw {
+    async fn dial(&self, to: &Transport) -> RawConnection {
         let tcp = TcpStream::connect(to.local_address().unwrap()).await.unwrap();
         let name = ServerName::try_from("member.kvfleet.invalid").unwrap();
         let stream = TlsConnector::from(self.tls().client()).connect(name, tcp).await.unwrap();
-        Raw::new(stream.into())
+        RawConnection::new(stream.into())
     }
 
     /// Where the other member is looked for, and the callers that come there.
-    async fn listen(&self) -> (PeerAddress, mpsc::Receiver<Raw>) {
+    async fn listen(&self) -> (PeerAddress, mpsc::Receiver<RawConnection>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let peer = PeerAddress {
-            id: OTHER,
+            id: REMOTE,
             address: listener.local_addr().unwrap().to_string(),
         };
         let acceptor = TlsAcceptor::from(self.tls().peer_port());
-        let (callers, come) = mpsc::channel(8);
+        let (sender, accepted) = mpsc::channel(8);
         tokio::spawn(async move {
             while let Ok((tcp, _)) = listener.accept().await {
                 let Ok(stream) = acceptor.accept(tcp).await else { continue };
-                if callers.send(Raw::new(stream.into())).await.is_err() {
+                if sender.send(RawConnection::new(stream.into())).await.is_err() {
                     return;
                 }
             }
         });
-        (peer, come)
+        (peer, accepted)
     }
 }
 
 /// The member under test, in a net of its own.
-async fn member() -> (Net, Transport) {
-    let net = Net::new();
-    let member = net.member(OWN, 0).await;
+async fn member() -> (TestNetwork, Transport) {
+    let net = TestNetwork::new();
+    let member = net.member(LOCAL, 0).await;
     (net, member)
 }
 
 /// A connection whose bytes are made by hand.
-struct Raw {
+struct RawConnection {
     stream: TlsStream<TcpStream>,
-    read: BytesMut,
+    buffer: BytesMut,
 }
 
-impl Raw {
+impl RawConnection {
     fn new(stream: TlsStream<TcpStream>) -> Self {
-        Raw {
+        RawConnection {
             stream,
-            read: BytesMut::new(),
+            buffer: BytesMut::new(),
         }
     }
 
@@ -173,15 +173,15 @@ impl Raw {
     /// Says hello for a program that knows these formats, and hears the other end's.
     async fn greet(&mut self, lowest: u32, highest: u32) -> Hello {
         self.send(&hello_of(lowest, highest).encode()).await;
-        self.hello().await
+        self.read_hello().await
     }
 
-    async fn ask(&mut self, method: Method, request: u64) {
-        self.send(&frame_of(&header(method, request), b"body")).await;
+    async fn send_request(&mut self, method: RpcMethod, request_id: u64) {
+        self.send(&frame_of(&header(method, request_id), b"body")).await;
     }
 
     /// The other end's hello, whatever this end has said.
-    async fn hello(&mut self) -> Hello {
+    async fn read_hello(&mut self) -> Hello {
         let mut head = [0; 6];
         self.stream.read_exact(&mut head).await.unwrap();
         assert_eq!(&head[..4], b"kvhi");
@@ -193,39 +193,39 @@ impl Raw {
     /// Whether the other end closes it, without another byte.
     async fn is_closed(&mut self) -> bool {
         let mut rest = Vec::new();
-        let end = tokio::time::timeout_at(soon(), self.stream.read_to_end(&mut rest)).await;
-        end.is_ok() && rest.is_empty()
+        let result = tokio::time::timeout_at(deadline(), self.stream.read_to_end(&mut rest)).await;
+        result.is_ok() && rest.is_empty()
     }
 
-    async fn frame(&mut self) -> (Header, Bytes) {
+    async fn read_frame(&mut self) -> (FrameHeader, Bytes) {
         loop {
-            if let Some(frame) = frame::read(&mut self.read).unwrap() {
+            if let Some(frame) = frame::read(&mut self.buffer).unwrap() {
                 return frame;
             }
-            let read = tokio::time::timeout_at(soon(), self.stream.read_buf(&mut self.read)).await;
+            let read = tokio::time::timeout_at(deadline(), self.stream.read_buf(&mut self.buffer)).await;
             assert!(read.unwrap().unwrap() > 0, "the other end closed the connection");
         }
     }
 }
 
-fn header(method: Method, request: u64) -> Header {
-    Header {
-        format: frame::HIGHEST,
-        kind: Kind::Request,
+fn header(method: RpcMethod, request_id: u64) -> FrameHeader {
+    FrameHeader {
+        format: frame::MAX_FORMAT,
+        kind: FrameKind::Request,
         method,
-        packed: false,
+        compressed: false,
         shard: 0,
         cluster: CLUSTER,
-        sender: OTHER,
-        target: OWN,
+        sender: REMOTE,
+        target: LOCAL,
         clock_ms: 0,
-        stamp_ms: 0,
-        room: u64::MAX,
-        request,
+        timestamp_ms: 0,
+        free_bytes: u64::MAX,
+        request_id,
     }
 }
 
-fn frame_of(header: &Header, body: &[u8]) -> BytesMut {
+fn frame_of(header: &FrameHeader, body: &[u8]) -> BytesMut {
     let mut bytes = BytesMut::new();
     frame::write(&mut bytes, header, body);
     bytes

@@ -13,18 +13,18 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     lane::Lane,
-    link::{Caller, Dialed, Dialer, Open},
+    link::{DialParams, DialResult, Dialer, Established},
 };
 use crate::net::tls::TlsDirectory;
 
 /// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
-const RESOLVE_AGAIN: Duration = Duration::from_millis(100);
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay before a dial also tries the source of the member's last hello, and the connect timeout of that attempt.
 const SOURCE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How many hellos of a member start a lookup, in one dial: as many as there are lanes.
-const MOST_EXTRA_LOOKUPS: usize = 4;
+const MAX_EXTRA_LOOKUPS: usize = 4;
 /// Lookups of all dials together. Each holds one of Raft's 64 blocking threads, and the log needs some too.
-const MOST_LOOKUPS: usize = 48;
+const MAX_LOOKUPS: usize = 48;
 
 /// Dials with the certificates of a directory, as they are at that moment.
 pub(super) struct TlsDialer {
@@ -34,61 +34,66 @@ pub(super) struct TlsDialer {
 
 impl TlsDialer {
     pub(super) fn new(tls: TlsDirectory) -> Self {
-        let lookups = Arc::new(Semaphore::new(MOST_LOOKUPS));
+        let lookups = Arc::new(Semaphore::new(MAX_LOOKUPS));
         TlsDialer { tls, lookups }
     }
 }
 
 impl Dialer for TlsDialer {
-    fn dial(&self, address: String, caller: Caller) -> BoxFuture<'static, Dialed> {
+    fn dial(&self, address: String, params: DialParams) -> BoxFuture<'static, DialResult> {
         let (tls, lookups) = (TlsConnector::from(self.tls.client()), Arc::clone(&self.lookups));
-        let hellos = caller.piggyback.greeter.hellos_of(caller.ends.target);
+        let hellos = params.context.greeter.hellos_of(params.endpoints.target);
         async move {
-            let resolve = || counted(&lookups, lookup_host(address.clone()).map(|found| found.map(Iterator::collect)));
+            let resolve = || {
+                limit_lookup(
+                    &lookups,
+                    lookup_host(address.clone()).map(|resolved| resolved.map(Iterator::collect)),
+                )
+            };
             let at_source = async {
                 loop {
                     tokio::time::sleep(SOURCE_TIMEOUT).await;
-                    if let Some(open) = dial_source(&tls, &address, &caller).await {
+                    if let Some(open) = dial_source(&tls, &address, &params).await {
                         return open;
                     }
                 }
             };
             let connected = tokio::select! {
                 biased;
-                connected = connect(caller.lane, resolve, hellos) => connected,
+                connected = connect(params.lane, resolve, hellos) => connected,
                 open = at_source => return Ok(open),
             };
             let by_name = match connected {
-                Ok(tcp) => handshake(&tls, tcp, caller.clone()).await,
+                Ok(tcp) => handshake(&tls, tcp, params.clone()).await,
                 Err(error) => Err(error.to_string()),
             };
-            if by_name.as_ref().is_ok_and(Open::reaches_target) {
+            if by_name.as_ref().is_ok_and(Established::reaches_target) {
                 return by_name;
             }
-            dial_source(&tls, &address, &caller).await.map_or(by_name, Ok)
+            dial_source(&tls, &address, &params).await.map_or(by_name, Ok)
         }
         .boxed()
     }
 }
 
-async fn handshake(tls: &TlsConnector, tcp: TcpStream, caller: Caller) -> Dialed {
+async fn handshake(tls: &TlsConnector, tcp: TcpStream, params: DialParams) -> DialResult {
     tcp.set_nodelay(true).map_err(|error| error.to_string())?;
     // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
     let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
     let stream = tls.connect(name, tcp).await.map_err(|error| error.to_string())?;
-    caller.start(stream).await
+    params.start(stream).await
 }
 
 /// Dials the address from which the member's last hello came, at the port of `address`. Resolvers cache a name for 30 s, during which a
 /// restarted pod has a new address. The source may also be a proxy's, so the connection counts only if the member itself answers.
-async fn dial_source(tls: &TlsConnector, address: &str, caller: &Caller) -> Option<Open> {
+async fn dial_source(tls: &TlsConnector, address: &str, params: &DialParams) -> Option<Established> {
     if address.parse::<SocketAddr>().is_ok() {
         return None;
     }
-    let (greeter, member) = (&caller.piggyback.greeter, caller.ends.target);
+    let (greeter, member) = (&params.context.greeter, params.endpoints.target);
     let source = SocketAddr::new(greeter.source_of(member)?, address.rsplit_once(':')?.1.parse().ok()?);
     let open = match tokio::time::timeout(SOURCE_TIMEOUT, TcpStream::connect(source)).await {
-        Ok(Ok(tcp)) => handshake(tls, tcp, caller.clone()).await.ok().filter(Open::reaches_target),
+        Ok(Ok(tcp)) => handshake(tls, tcp, params.clone()).await.ok().filter(Established::reaches_target),
         Ok(Err(_)) | Err(_) => None,
     };
     if open.is_none() {
@@ -98,8 +103,11 @@ async fn dial_source(tls: &TlsConnector, address: &str, caller: &Caller) -> Opti
 }
 
 /// Runs `lookup` once there is room. The system's resolver cannot be interrupted, so it counts until it ends, also after its dial.
-async fn counted<T: Send + 'static>(room: &Arc<Semaphore>, lookup: impl Future<Output = io::Result<T>> + Send + 'static) -> io::Result<T> {
-    let permit = Arc::clone(room).acquire_owned().await.map_err(io::Error::other)?;
+async fn limit_lookup<T: Send + 'static>(
+    permits: &Arc<Semaphore>,
+    lookup: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
+    let permit = Arc::clone(permits).acquire_owned().await.map_err(io::Error::other)?;
     tokio::spawn(lookup.inspect(move |_| drop(permit))).await?
 }
 
@@ -114,19 +122,19 @@ where
 {
     let repeated = stream::repeat(()).then(|()| resolve());
     let extra = hellos
-        .take(MOST_EXTRA_LOOKUPS)
+        .take(MAX_EXTRA_LOOKUPS)
         .map(|()| resolve())
-        .buffer_unordered(MOST_EXTRA_LOOKUPS);
-    let mut answers = pin!(stream::select(repeated, extra).fuse());
-    let mut addresses = answers.select_next_some().await?;
+        .buffer_unordered(MAX_EXTRA_LOOKUPS);
+    let mut results = pin!(stream::select(repeated, extra).fuse());
+    let mut addresses = results.select_next_some().await?;
     loop {
         let moved = async {
             loop {
-                tokio::time::sleep(RESOLVE_AGAIN).await;
-                let mut found = answers.select_next_some().await.unwrap_or_default();
-                found.retain(|address| !addresses.contains(address));
-                if !found.is_empty() {
-                    return found;
+                tokio::time::sleep(RESOLVE_INTERVAL).await;
+                let mut resolved = results.select_next_some().await.unwrap_or_default();
+                resolved.retain(|address| !addresses.contains(address));
+                if !resolved.is_empty() {
+                    return resolved;
                 }
             }
         };
@@ -153,7 +161,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_dial_to_a_silent_address_follows_the_name() {
+    async fn dial_to_a_silent_address_follows_a_dns_change() {
         // Linux drops what is sent to a port whose backlog is full.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -161,18 +169,18 @@ mod tests {
         let (old, new) = (silent.local_addr().unwrap(), listening.local_addr().unwrap());
         let _backlog = TcpStream::connect(old).await.unwrap();
 
-        let answers = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
-        let resolve = || ready(answers.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
+        let results = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
+        let resolve = || ready(results.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
         let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::pending())).await;
         assert_eq!(connected.expect("it waits for the old address").unwrap().peer_addr().unwrap(), new);
     }
 
     #[tokio::test]
-    async fn a_hello_gets_a_dial_past_lookups_that_hang() {
+    async fn hello_unblocks_a_dial_whose_lookups_hang() {
         let listening = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listening.local_addr().unwrap();
-        let answers = RefCell::new([pending().boxed(), pending().boxed(), ready(Ok(vec![address])).boxed()].into_iter());
-        let resolve = || answers.borrow_mut().next().unwrap_or_else(|| pending().boxed());
+        let results = RefCell::new([pending().boxed(), pending().boxed(), ready(Ok(vec![address])).boxed()].into_iter());
+        let resolve = || results.borrow_mut().next().unwrap_or_else(|| pending().boxed());
         let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::iter([(); 2]))).await;
         assert_eq!(
             connected.expect("it waits for the first lookup").unwrap().peer_addr().unwrap(),
@@ -181,18 +189,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lookup_counts_until_it_ends_also_without_its_dial() {
-        let room = Arc::new(Semaphore::new(1));
+    async fn lookup_holds_its_permit_after_the_dial_is_dropped() {
+        let permits = Arc::new(Semaphore::new(1));
         let (end, ended) = tokio::sync::oneshot::channel::<()>();
-        assert!(counted(&room, ended.map(Ok)).now_or_never().is_none());
-        assert_eq!(room.available_permits(), 0);
+        assert!(limit_lookup(&permits, ended.map(Ok)).now_or_never().is_none());
+        assert_eq!(permits.available_permits(), 0);
         drop(end);
-        counted(&room, ready(Ok(()))).await.unwrap();
+        limit_lookup(&permits, ready(Ok(()))).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
     async fn lookups_that_hang_do_not_pile_up() {
-        for (hellos, expected) in [(0, 1), (100, 1 + MOST_EXTRA_LOOKUPS)] {
+        for (hellos, expected) in [(0, 1), (100, 1 + MAX_EXTRA_LOOKUPS)] {
             let lookups = Cell::new(0);
             let resolve = || {
                 lookups.set(lookups.get() + 1);

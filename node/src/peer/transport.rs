@@ -20,18 +20,18 @@ use tokio::{
 };
 
 use super::{
-    clock::Clock,
-    connection::Pending,
+    clock::ShardClock,
+    compression::Traffic,
+    connection::PendingResponse,
     disk_space::DiskSpace,
-    error::{CallError, Refusal},
-    frame::{self, Method},
-    hello::Levels,
+    error::{CallError, PeerRefusal},
+    frame::{self, RpcMethod},
+    hello::FeatureLevels,
     lane::Lane,
-    link::{Caller, Dialer, Link, PeerAddress},
+    link::{DialParams, Dialer, Link, PeerAddress},
     listener,
-    own::{Identified, Own, TransportSettings},
-    packing::Traffic,
-    service::Service,
+    local_member::{LocalMember, PeerInfo, TransportSettings},
+    service::PeerService,
     states::PeerStates,
     tls_dialer::TlsDialer,
 };
@@ -53,9 +53,9 @@ pub enum TransportError {
     },
 }
 
-fn identified(target: u64, body: Bytes) -> Result<Identified, CallError> {
-    let refusal = Refusal::Malformed;
-    Identified::decode(body).map_err(|_| CallError::Refused { target, refusal })
+fn decode_info(target: u64, body: Bytes) -> Result<PeerInfo, CallError> {
+    let refusal = PeerRefusal::Malformed;
+    PeerInfo::decode(body).map_err(|_| CallError::Refused { target, refusal })
 }
 
 /// The peer port and the connections to peers. A cheap handle; the port closes when [`Transport::close`] is called or the last one goes.
@@ -65,17 +65,17 @@ pub struct Transport {
 }
 
 struct Inner {
-    own: Arc<Own>,
-    port: Option<Port>,
+    member: Arc<LocalMember>,
+    port: Option<PeerPort>,
     links: Mutex<BTreeMap<(u64, Lane), Arc<Link>>>,
     closed: AtomicBool,
 }
 
-pub(super) struct Port {
+pub(super) struct PeerPort {
     pub(super) dialer: Box<dyn Dialer>,
-    pub(super) local: SocketAddr,
+    pub(super) local_addr: SocketAddr,
     pub(super) listener: AbortHandle,
-    pub(super) listening: Mutex<Option<JoinHandle<()>>>,
+    pub(super) task: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Drop for Inner {
@@ -97,25 +97,25 @@ impl Transport {
             address: address.to_owned(),
             source,
         };
-        let bound = runtime::at_home(connections::bind(address.to_owned())).await;
+        let bound = runtime::run_on_raft(connections::bind(address.to_owned())).await;
         let listener = bound.and_then(|bound| bound).map_err(listen)?;
-        let local = listener.local_addr().map_err(listen)?;
-        connections::prepare(&listener).map_err(listen)?;
-        let own = Arc::new(Own::new(settings));
-        let task = runtime::spawn(listener::run(listener, tls.clone(), Arc::clone(&own)));
-        let port = Port {
+        let local_addr = listener.local_addr().map_err(listen)?;
+        connections::configure_listener(&listener).map_err(listen)?;
+        let member = Arc::new(LocalMember::new(settings));
+        let task = runtime::spawn(listener::run(listener, tls.clone(), Arc::clone(&member)));
+        let port = PeerPort {
             dialer: Box::new(TlsDialer::new(tls)),
-            local,
+            local_addr,
             listener: task.abort_handle(),
-            listening: Mutex::new(Some(task)),
+            task: Mutex::new(Some(task)),
         };
-        Ok(Transport::new(own, Some(port)))
+        Ok(Transport::new(member, Some(port)))
     }
 
-    pub(super) fn new(own: Arc<Own>, port: Option<Port>) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>, port: Option<PeerPort>) -> Self {
         Transport {
             inner: Arc::new(Inner {
-                own,
+                member,
                 port,
                 links: Mutex::default(),
                 closed: AtomicBool::new(false),
@@ -124,63 +124,63 @@ impl Transport {
     }
 
     /// For a group of one: no port, and no member can be called.
-    pub fn alone(settings: TransportSettings) -> Self {
-        Transport::new(Arc::new(Own::new(settings)), None)
+    pub fn standalone(settings: TransportSettings) -> Self {
+        Transport::new(Arc::new(LocalMember::new(settings)), None)
     }
 
     /// Where it listens.
     pub fn local_address(&self) -> Option<SocketAddr> {
-        self.inner.port.as_ref().map(|port| port.local)
+        self.inner.port.as_ref().map(|port| port.local_addr)
     }
 
     /// The cluster that it belongs to.
     pub fn cluster(&self) -> ClusterId {
-        self.inner.own.cluster
+        self.inner.member.cluster
     }
 
     /// This member's id.
     pub fn id(&self) -> u64 {
-        self.inner.own.id
+        self.inner.member.id
     }
 
     /// The shard's time as it is heard here.
-    pub fn clock(&self) -> &Arc<Clock> {
-        &self.inner.own.piggyback.clock
+    pub fn clock(&self) -> &Arc<ShardClock> {
+        &self.inner.member.context.clock
     }
 
     /// The room of the members' disks, as far as it is heard here.
     pub fn disk_space(&self) -> &Arc<DiskSpace> {
-        &self.inner.own.piggyback.space
+        &self.inner.member.context.space
     }
 
     /// The log of peers that go down and come back.
     pub fn peer_states(&self) -> &PeerStates {
-        &self.inner.own.piggyback.states
+        &self.inner.member.context.states
     }
 
     /// What a member said of feature levels when it was last connected; none before that.
-    pub fn levels_of(&self, member: u64) -> Option<Levels> {
-        self.inner.own.piggyback.greeter.levels_of(member)
+    pub fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
+        self.inner.member.context.greeter.levels_of(member)
     }
 
     /// What this member says of feature levels.
-    pub fn levels(&self) -> Levels {
-        self.inner.own.piggyback.greeter.own().levels
+    pub fn levels(&self) -> FeatureLevels {
+        self.inner.member.context.greeter.local().levels
     }
 
     /// How many connections, dialed or accepted, were refused for their hello.
     pub fn refused_hellos(&self) -> u64 {
-        self.inner.own.piggyback.greeter.refused()
+        self.inner.member.context.greeter.refused()
     }
 
     /// The bytes exchanged with peers.
     pub fn traffic(&self) -> Traffic {
-        self.inner.own.piggyback.packing.traffic()
+        self.inner.member.context.compressor.traffic()
     }
 
     /// From now on requests go to `service`; none refuses them.
-    pub fn set_service(&self, service: Option<Arc<dyn Service>>) {
-        self.inner.own.set_service(service);
+    pub fn set_service(&self, service: Option<Arc<dyn PeerService>>) {
+        self.inner.member.set_service(service);
     }
 
     /// Closes the port and all connections, permanently. Callers of this member are told at once, and it calls no member any more.
@@ -194,14 +194,14 @@ impl Transport {
     }
 
     /// [Closes](Transport::close), and returns when the port is free for another transport.
-    pub async fn closed(&self) {
+    pub async fn close_and_wait(&self) {
         self.close();
-        let listening = self
+        let handle = self
             .inner
             .port
             .as_ref()
-            .and_then(|port| port.listening.lock().unwrap_or_else(PoisonError::into_inner).take());
-        if let Some(task) = listening {
+            .and_then(|port| port.task.lock().unwrap_or_else(PoisonError::into_inner).take());
+        if let Some(task) = handle {
             // It was aborted, and says so.
             let _ = task.await;
         }
@@ -211,50 +211,57 @@ impl Transport {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn identify(&self, address: &str, deadline: Instant) -> Result<Identified, CallError> {
+    pub async fn identify(&self, address: &str, deadline: Instant) -> Result<PeerInfo, CallError> {
         let peer = PeerAddress {
             id: 0,
             address: address.to_owned(),
         };
-        let link = Arc::new(self.link_to(peer.clone(), Lane::Control));
-        let body = answer_by(&peer, deadline, self.begin_on(&link, Method::Identify, Bytes::new())).await?;
-        let found = identified(0, body)?;
+        let link = Arc::new(self.new_link(peer.clone(), Lane::Control));
+        let body = await_response(&peer, deadline, self.send_on(&link, RpcMethod::Identify, Bytes::new())).await?;
+        let info = decode_info(0, body)?;
         // Whatever is asked for, a member of another shard is no answer: it must not be taken in, nor asked for a leader.
-        if found.shard != self.inner.own.shard {
+        if info.shard != self.inner.member.shard {
             return Err(CallError::OtherShard {
                 address: peer.address,
-                name: found.name,
-                found: found.shard,
-                own: self.inner.own.shard,
+                name: info.name,
+                found: info.shard,
+                own: self.inner.member.shard,
             });
         }
-        Ok(found)
+        Ok(info)
     }
 
     /// Asks a member what it says of itself: its answer is of this very moment.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn ask(&self, peer: &PeerAddress, deadline: Instant) -> Result<Identified, CallError> {
-        let body = self.call(peer, Lane::Calls, Method::Identify, Bytes::new(), deadline).await?;
-        identified(peer.id, body)
+    pub async fn peer_info(&self, peer: &PeerAddress, deadline: Instant) -> Result<PeerInfo, CallError> {
+        let body = self.call(peer, Lane::Calls, RpcMethod::Identify, Bytes::new(), deadline).await?;
+        decode_info(peer.id, body)
     }
 
     /// Sends a request and waits for the answer.
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::untouched`] says whether the member can have acted.
-    pub async fn call(&self, peer: &PeerAddress, lane: Lane, method: Method, body: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
-        answer_by(peer, deadline, self.begin(peer, lane, method, body)).await
+    pub async fn call(
+        &self,
+        peer: &PeerAddress,
+        lane: Lane,
+        method: RpcMethod,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, CallError> {
+        await_response(peer, deadline, self.send(peer, lane, method, body)).await
     }
 
     /// Sends a request. Requests of one task on one lane go out in the order of the calls.
-    pub(crate) async fn begin(&self, peer: &PeerAddress, lane: Lane, method: Method, body: Bytes) -> Result<Pending, CallError> {
+    pub(crate) async fn send(&self, peer: &PeerAddress, lane: Lane, method: RpcMethod, body: Bytes) -> Result<PendingResponse, CallError> {
         let link = self.link(peer, lane);
-        self.begin_on(&link, method, body).await
+        self.send_on(&link, method, body).await
     }
 
-    async fn begin_on(&self, link: &Arc<Link>, method: Method, body: Bytes) -> Result<Pending, CallError> {
+    async fn send_on(&self, link: &Arc<Link>, method: RpcMethod, body: Bytes) -> Result<PendingResponse, CallError> {
         let unreachable = |reason: String| link.peer.unreachable(&reason);
         let Some(port) = &self.inner.port else {
             return Err(link.peer.unreachable("this member has no peer port"));
@@ -263,7 +270,7 @@ impl Transport {
         if self.inner.closed.load(Ordering::Acquire) {
             return Err(link.peer.unreachable("this member has closed its peer port"));
         }
-        connection.begin(method, body).await.map_err(unreachable)
+        connection.send(method, body).await.map_err(unreachable)
     }
 
     fn link(&self, peer: &PeerAddress, lane: Lane) -> Arc<Link> {
@@ -271,32 +278,32 @@ impl Transport {
         match links.get(&(peer.id, lane)) {
             Some(link) if link.peer == *peer => Arc::clone(link),
             _ => {
-                let link = Arc::new(self.link_to(peer.clone(), lane));
+                let link = Arc::new(self.new_link(peer.clone(), lane));
                 links.insert((peer.id, lane), Arc::clone(&link));
                 link
             }
         }
     }
 
-    fn link_to(&self, peer: PeerAddress, lane: Lane) -> Link {
-        let own = &self.inner.own;
-        let caller = Caller {
-            ends: own.ends(frame::HIGHEST, peer.id),
+    fn new_link(&self, peer: PeerAddress, lane: Lane) -> Link {
+        let member = &self.inner.member;
+        let params = DialParams {
+            endpoints: member.endpoints(frame::MAX_FORMAT, peer.id),
             lane,
-            piggyback: Arc::clone(&own.piggyback),
+            context: Arc::clone(&member.context),
         };
-        Link::new(peer, caller)
+        Link::new(peer, params)
     }
 }
 
 /// Waits for the sending and the answer. A request that could not be handed to a connection in time was not sent.
-async fn answer_by(
+async fn await_response(
     peer: &PeerAddress,
     deadline: Instant,
-    begin: impl Future<Output = Result<Pending, CallError>>,
+    send: impl Future<Output = Result<PendingResponse, CallError>>,
 ) -> Result<Bytes, CallError> {
-    let begun = tokio::time::timeout_at(deadline, begin).await;
-    let pending = begun.map_err(|_| peer.unreachable("there was no connection in time"))??;
-    let answer = tokio::time::timeout_at(deadline, pending).await;
-    answer.map_err(|_| CallError::Late { target: peer.id })?
+    let sent = tokio::time::timeout_at(deadline, send).await;
+    let pending = sent.map_err(|_| peer.unreachable("there was no connection in time"))??;
+    let response = tokio::time::timeout_at(deadline, pending).await;
+    response.map_err(|_| CallError::TimedOut { target: peer.id })?
 }

@@ -9,7 +9,7 @@ pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
 pub(crate) use interoperable::is_interoperable;
 use kvfleet_api::Code;
 pub(crate) use line::{OneLine, embeds_verbatim};
-pub(crate) use object::{Object, Objects};
+pub(crate) use object::{Object, ObjectDeserializer};
 use serde::Deserialize;
 use serde_path_to_error::{Path, Segment};
 
@@ -18,16 +18,16 @@ use crate::protocol::problem::Failure;
 /// The body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
 pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
-    let refuse = |message: String, pointer: String| {
+    let reject = |message: String, pointer: String| {
         let failure = match std::str::from_utf8(body) {
             Ok(_) => Failure::new(Code::InvalidBody, format!("the body is not what this call takes: {message}")),
             Err(error) => encoding::not_utf8(error.valid_up_to()),
         };
         failure.pointer(pointer)
     };
-    let value = serde_path_to_error::deserialize(Objects(&mut deserializer))
-        .map_err(|error| refuse(describe(error.inner(), body), pointer(error.path())))?;
-    deserializer.end().map_err(|error| refuse(describe(&error, body), String::new()))?;
+    let value = serde_path_to_error::deserialize(ObjectDeserializer(&mut deserializer))
+        .map_err(|error| reject(describe(error.inner(), body), json_pointer(error.path())))?;
+    deserializer.end().map_err(|error| reject(describe(&error, body), String::new()))?;
     Ok(value)
 }
 
@@ -48,13 +48,13 @@ fn describe(error: &serde_json::Error, body: &[u8]) -> String {
 }
 
 /// What a member at this place cannot mean.
-pub(crate) fn invalid(at: &str, detail: &str) -> Failure {
-    let named = if at.is_empty() { "the body" } else { at };
-    Failure::new(Code::InvalidBody, format!("{named}: {detail}")).pointer(at)
+pub(crate) fn invalid(pointer: &str, detail: &str) -> Failure {
+    let subject = if pointer.is_empty() { "the body" } else { pointer };
+    Failure::new(Code::InvalidBody, format!("{subject}: {detail}")).pointer(pointer)
 }
 
 /// A JSON pointer (RFC 6901).
-fn pointer(path: &Path) -> String {
+fn json_pointer(path: &Path) -> String {
     let segments = path.iter().filter_map(|segment| match segment {
         Segment::Seq { index } => Some(format!("/{index}")),
         Segment::Map { key } => Some(format!("/{}", key.replace('~', "~0").replace('/', "~1"))),
@@ -85,9 +85,9 @@ mod tests {
     }
 
     /// The pointer and the words about a configuration with this change.
-    fn refused(change: fn(&mut serde_json::Value)) -> (String, String) {
+    fn parse_error(edit: fn(&mut serde_json::Value)) -> (String, String) {
         let mut value = config();
-        change(&mut value);
+        edit(&mut value);
         let body = Bytes::from(value.to_string());
         let Failure(problem) = parse::<TenantConfig>(&body).expect_err("it is not acceptable");
         (problem.pointer.unwrap_or_default(), problem.detail)
@@ -95,20 +95,20 @@ mod tests {
 
     /// covers row 44
     #[test]
-    fn the_place_of_a_bad_member_is_named() {
+    fn error_points_to_the_invalid_field() {
         parse::<TenantConfig>(&Bytes::from(config().to_string())).expect("the whole configuration");
 
-        let (pointer, _) = refused(|value| value["limits"]["quotaStorage"] = "1Gi".into());
+        let (pointer, _) = parse_error(|value| value["limits"]["quotaStorage"] = "1Gi".into());
         assert_eq!(pointer, "/limits/quotaStorage");
-        let (pointer, detail) = refused(|value| value["limits"]["quota"] = 1.into());
+        let (pointer, detail) = parse_error(|value| value["limits"]["quota"] = 1.into());
         assert_eq!(pointer, "/limits/quota");
         assert!(detail.contains("unknown field `quota`"), "{detail}");
-        let (_, detail) = refused(|value| drop(value.as_object_mut().expect("an object").remove("uid")));
+        let (_, detail) = parse_error(|value| drop(value.as_object_mut().expect("an object").remove("uid")));
         assert!(detail.contains("missing field `uid`"), "{detail}");
     }
 
     #[test]
-    fn nothing_may_follow_the_body() {
+    fn trailing_data_is_rejected() {
         let body = Bytes::from(format!("{}x", config()));
         assert!(parse::<TenantConfig>(&body).is_err());
     }

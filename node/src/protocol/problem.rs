@@ -20,23 +20,23 @@ use kvfleet_api::{Code, Problem, error::Outcome};
 use crate::raft::{ProposeError, ReadError};
 
 /// Thirty-two hexadecimal digits, as W3C Trace Context names a trace.
-pub fn trace_id() -> String {
+pub fn new_trace_id() -> String {
     let mut id = String::with_capacity(32);
-    push_random(&mut id);
-    push_random(&mut id);
+    push_random_hex(&mut id);
+    push_random_hex(&mut id);
     id
 }
 
 /// Adds sixteen hexadecimal digits that no other call adds: a count, hashed with keys that the process drew at random. Asking the system for
 /// randomness at each request would be a system call at each request.
-pub fn push_random(text: &mut String) {
-    let digits = random();
+pub fn push_random_hex(text: &mut String) {
+    let digits = random_id();
     let digit = |shift: u32| char::from_digit((digits >> shift & 0xf) as u32, 16).unwrap_or('0');
     text.extend((0..64).step_by(4).rev().map(digit));
 }
 
 /// The same as a number.
-pub fn random() -> u64 {
+pub fn random_id() -> u64 {
     static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     static NEXT: AtomicU64 = AtomicU64::new(0);
     KEY.hash_one(NEXT.fetch_add(1, Ordering::Relaxed))
@@ -72,7 +72,7 @@ impl Failure {
 }
 
 /// What a caller hears of a member that cannot go on. Why is for the log: it may name files, or quote what another member sent.
-fn failed(reason: &str) -> String {
+fn internal_detail(reason: &str) -> String {
     tracing::error!(reason, "a request failed with this member");
     "this member has failed, and will be started again; try again: another member usually answers".to_owned()
 }
@@ -81,7 +81,7 @@ fn failed(reason: &str) -> String {
 impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
         let detail = match &error {
-            ProposeError::Failed(reason) => failed(reason),
+            ProposeError::Failed(reason) => internal_detail(reason),
             _ => error.to_string(),
         };
         let (code, outcome) = match error {
@@ -89,7 +89,7 @@ impl From<ProposeError> for Failure {
             ProposeError::Deadline { outcome } => (Code::DeadlineExceeded, outcome),
             ProposeError::Draining => (Code::Draining, Outcome::NotApplied),
             ProposeError::TooLarge => (Code::ValueTooLarge, Outcome::NotApplied),
-            ProposeError::NoRoom => (Code::InsufficientStorage, Outcome::NotApplied),
+            ProposeError::NoSpace => (Code::InsufficientStorage, Outcome::NotApplied),
             ProposeError::NotYetSupported { .. } => (Code::NotYetSupported, Outcome::NotApplied),
             ProposeError::Overloaded => (Code::Overloaded, Outcome::NotApplied),
             ProposeError::RateLimited(_) => (Code::RateLimited, Outcome::NotApplied),
@@ -110,7 +110,7 @@ impl From<ReadError> for Failure {
             ReadError::Failed(_) => Code::Internal,
         };
         let detail = match &error {
-            ReadError::Failed(reason) => failed(reason),
+            ReadError::Failed(reason) => internal_detail(reason),
             _ => error.to_string(),
         };
         Failure::new(code, detail)
@@ -119,14 +119,14 @@ impl From<ReadError> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        answer(*self.0)
+        to_response(*self.0)
     }
 }
 
 /// The answer that carries this problem, with a trace id of its own if it has none.
-pub fn answer(mut problem: Problem) -> Response {
+pub fn to_response(mut problem: Problem) -> Response {
     if problem.trace_id.is_empty() {
-        problem.trace_id = trace_id();
+        problem.trace_id = new_trace_id();
     }
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let body = serde_json::to_vec(&problem).unwrap_or_default();
@@ -150,13 +150,13 @@ pub async fn method_not_allowed(method: Method, uri: Uri) -> Failure {
 }
 
 /// Gives an error that axum itself answered (a body over its limit, a path that is no UTF-8) a problem for a body.
-pub async fn in_every_error(response: Response) -> Response {
+pub async fn ensure_problem_body(response: Response) -> Response {
     let status = response.status();
-    let described = response
+    let is_problem = response
         .headers()
         .get(header::CONTENT_TYPE)
         .is_some_and(|kind| kind == "application/problem+json");
-    if described || !(status.is_client_error() || status.is_server_error()) {
+    if is_problem || !(status.is_client_error() || status.is_server_error()) {
         return response;
     }
     let code = match status {
@@ -166,7 +166,7 @@ pub async fn in_every_error(response: Response) -> Response {
     };
     let mut problem = Problem::new(code, format!("the request cannot be read: {status}"), "");
     problem.status = status.as_u16();
-    answer(problem)
+    to_response(problem)
 }
 
 #[cfg(test)]
@@ -175,20 +175,20 @@ mod tests {
     use crate::state::Level;
 
     #[test]
-    fn what_the_shard_does_not_support_yet_is_told_with_the_level() {
+    fn unsupported_feature_reports_both_levels() {
         let Failure(problem) = Failure::from(ProposeError::NotYetSupported {
             needs: Level(3),
             level: Level(2),
         });
         assert_eq!((problem.status, problem.code), (501, Code::NotYetSupported));
         assert_eq!(problem.outcome, Some(Outcome::NotApplied));
-        let told = "needs feature level 3, and the shard is at level 2";
-        assert!(problem.detail.contains(told), "{}", problem.detail);
+        let expected = "needs feature level 3, and the shard is at level 2";
+        assert!(problem.detail.contains(expected), "{}", problem.detail);
     }
 
     /// The reason may name files, or quote what another member sent.
     #[test]
-    fn why_a_member_failed_is_not_for_its_callers() {
+    fn internal_reason_is_hidden_from_clients() {
         let Failure(problem) = Failure::from(ProposeError::Failed("cannot write /data/raft".to_owned()));
         assert_eq!((problem.status, problem.code), (500, Code::Internal));
         assert!(!problem.detail.contains("/data"), "{}", problem.detail);

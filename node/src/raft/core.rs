@@ -1,9 +1,9 @@
 //! What all parts of a member share: its settings, openraft, the log, the transport, the published views, who leads, and whether this member
 //! can go on. Absent: what any part does with them. A part takes the core and keeps its own state.
 
-pub(super) mod charge;
 pub(super) mod data_faults;
 pub(super) mod leader;
+pub(super) mod rate_limit;
 mod silence;
 
 use std::{
@@ -21,16 +21,16 @@ use tokio::{
     time::Instant,
 };
 
-use self::{data_faults::DataFaults, leader::Leadership, silence::Silence};
+use self::{data_faults::DataFaults, leader::Leadership, silence::SilenceCounter};
 use super::{
     engine::{state_machine::StateMachine, types::Types},
     settings::GroupSettings,
 };
 use crate::{
-    limits::rate::Rates,
+    limits::rate::RateLimiter,
     log::Wal,
     peer::{PeerAddress, Transport},
-    raft::lru::Recency,
+    raft::lru::ReadRecency,
     state::Views,
 };
 
@@ -42,17 +42,17 @@ pub(crate) struct Core {
     pub(super) wal: Wal,
     pub(super) transport: Transport,
     pub(super) views: Views,
-    pub(super) rates: Rates,
-    pub(super) recency: Recency,
+    pub(super) rates: RateLimiter,
+    pub(super) recency: ReadRecency,
     pub(super) faults: Arc<DataFaults>,
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) removed: watch::Sender<bool>,
-    pub(super) silence: Silence,
+    pub(super) silence: SilenceCounter,
     started: Instant,
     draining: AtomicBool,
     recovered: AtomicBool,
-    heard_leader: Mutex<Option<Instant>>,
+    leader_contact: Mutex<Option<Instant>>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -67,14 +67,14 @@ impl Core {
         faults: Arc<DataFaults>,
     ) -> Self {
         Core {
-            silence: Silence::new(&settings),
+            silence: SilenceCounter::new(&settings),
             settings,
             raft,
             wal,
             transport,
             views,
-            rates: Rates::new(),
-            recency: Recency::default(),
+            rates: RateLimiter::new(),
+            recency: ReadRecency::default(),
             faults,
             leadership: watch::Sender::new(Leadership::NONE),
             failure: watch::Sender::new(None),
@@ -82,7 +82,7 @@ impl Core {
             started,
             draining: AtomicBool::new(false),
             recovered: AtomicBool::new(false),
-            heard_leader: Mutex::new(None),
+            leader_contact: Mutex::new(None),
             tasks: Mutex::default(),
         }
     }
@@ -92,7 +92,7 @@ impl Core {
     }
 
     /// Answers whether it was draining already.
-    pub(super) fn drain(&self) -> bool {
+    pub(super) fn start_draining(&self) -> bool {
         self.draining.swap(true, Ordering::AcqRel)
     }
 
@@ -109,13 +109,13 @@ impl Core {
     }
 
     /// Ends these tasks with the group.
-    pub(super) fn own(&self, new: impl IntoIterator<Item = JoinHandle<()>>) {
+    pub(super) fn track_tasks(&self, handles: impl IntoIterator<Item = JoinHandle<()>>) {
         let mut tasks = self.tasks();
         tasks.retain(|task| !task.is_finished());
-        tasks.extend(new.into_iter().map(|task| task.abort_handle()));
+        tasks.extend(handles.into_iter().map(|task| task.abort_handle()));
     }
 
-    pub(super) fn end_tasks(&self) {
+    pub(super) fn abort_tasks(&self) {
         for task in self.tasks().drain(..) {
             task.abort();
         }
@@ -123,41 +123,41 @@ impl Core {
 
     /// Whether this member may have acknowledged, before it was started, a leader whose lease still runs: openraft forgets such a promise
     /// with the process. A leader answers reads from its lease without asking, so until the lease is over no other member is voted for.
-    pub(super) fn may_have_promised(&self) -> bool {
+    pub(super) fn may_have_granted_lease(&self) -> bool {
         let blank = self.raft.metrics().borrow_watched().last_log_index.is_none();
         !blank && self.started.elapsed() < self.settings.lease()
     }
 
-    pub(super) fn heard_leader(&self) -> Option<Instant> {
-        *self.heard_leader.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn leader_contact(&self) -> Option<Instant> {
+        *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn leader_was_heard(&self) {
-        *self.heard_leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    pub(super) fn record_leader_contact(&self) {
+        *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
     pub(super) fn publish_leadership(&self, leadership: Leadership) {
-        self.leadership.send_if_modified(|known| {
-            let changed = *known != leadership;
-            *known = leadership;
+        self.leadership.send_if_modified(|current| {
+            let changed = *current != leadership;
+            *current = leadership;
             changed
         });
     }
 
     /// The first reason is the one that is told.
     pub(super) fn fail(&self, reason: String) {
-        self.failure.send_if_modified(|known| {
-            let first = known.is_none();
+        self.failure.send_if_modified(|current| {
+            let first = current.is_none();
             if first {
                 tracing::error!(reason, "this member cannot go on");
-                *known = Some(reason);
+                *current = Some(reason);
             }
             first
         });
     }
 
     /// Found to be damaged: no answer from here is to be believed any more.
-    pub(super) async fn stop_when_damaged(self: Arc<Self>) {
+    pub(super) async fn fail_on_damage(self: Arc<Self>) {
         let mut damage = self.faults.watch_damage();
         if let Ok(reason) = damage.wait_for(Option::is_some).await {
             self.fail(format!(
@@ -170,15 +170,15 @@ impl Core {
     pub(super) fn address_of(&self, member: u64) -> Option<PeerAddress> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        metrics.membership_config.get_node(&member).map(|node| node.called_at(member))
+        metrics.membership_config.get_node(&member).map(|node| node.peer_address(member))
     }
 
     /// All members but this one, as the log says.
-    pub(super) fn others(&self) -> Vec<PeerAddress> {
+    pub(super) fn peers(&self) -> Vec<PeerAddress> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.settings.id);
-        others.map(|(id, node)| node.called_at(*id)).collect()
+        let peers = metrics.membership_config.nodes().filter(|(id, _)| **id != self.settings.id);
+        peers.map(|(id, node)| node.peer_address(*id)).collect()
     }
 
     /// All voters; during a change of members the old ones and the new ones.

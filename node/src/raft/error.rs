@@ -4,10 +4,10 @@ use std::io;
 
 use kvfleet_api::error::Outcome;
 
-use crate::{limits::rate::Over, state::Level, storage::StoreError};
+use crate::{limits::rate::RateExceeded, state::Level, storage::StoreError};
 
 /// The largest command, encoded: the values of the largest batch, and a quarter as much for keys and metadata. A frame holds one.
-pub(super) const COMMAND_BYTES: usize = 20 << 20;
+pub(super) const MAX_COMMAND_BYTES: usize = 20 << 20;
 
 /// A group could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum StartError {
     },
     /// The transport is of another member.
     #[error("the transport is of member {transport:x}, the group is started for {group:x}: start both with the id of the data directory")]
-    OtherMember {
+    MemberMismatch {
         /// The transport's member.
         transport: u64,
         /// The group's.
@@ -36,12 +36,12 @@ pub enum StartError {
     },
     /// The rows that the dropped entries made are gone.
     #[error(
-        "the log has dropped its entries up to {dropped}, and the state machine has only those up to {applied}: its files were lost or \
+        "the log has dropped its entries up to {purged}, and the state machine has only those up to {applied}: its files were lost or \
          replaced; replace this member"
     )]
-    Behind {
+    StateBehindLog {
         /// The last entry that the log has dropped.
-        dropped: u64,
+        purged: u64,
         /// The last entry that the state machine has.
         applied: u64,
     },
@@ -75,11 +75,11 @@ pub enum ProposeError {
     #[error("the member is shutting down")]
     Draining,
     /// The command is larger than a log entry may be. It was not proposed.
-    #[error("the command is larger than {} bytes", COMMAND_BYTES)]
+    #[error("the command is larger than {} bytes", MAX_COMMAND_BYTES)]
     TooLarge,
     /// The disks have no room for what the command would add. It was not proposed.
     #[error("the shard's disks are full up to their reserve: delete records, or enlarge the volumes; reads and deletes go on")]
-    NoRoom,
+    NoSpace,
     /// Some members may not know the command yet. It was not proposed.
     #[error(
         "this needs feature level {needs}, and the shard is at level {level}: the level rises by itself when every member runs a program \
@@ -99,7 +99,7 @@ pub enum ProposeError {
     Overloaded,
     /// The tenant has sent more than its rate limit, through all members together. It was not proposed.
     #[error("{0}")]
-    RateLimited(Over),
+    RateLimited(RateExceeded),
     /// The member has failed. Whether the command was applied is not known.
     #[error("the member has failed: {0}")]
     Failed(String),
@@ -108,7 +108,7 @@ pub enum ProposeError {
 /// Not every voter has applied a write in time that a majority has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{missing} of {voters} members had not applied it before the deadline")]
-pub struct NotEverywhere {
+pub struct NotFullyApplied {
     /// How many have not said that they have.
     pub missing: usize,
     /// How many vote.
@@ -129,7 +129,7 @@ pub enum ReadError {
     NotReady,
     /// The tenant has sent more than its rate limit, through all members together.
     #[error("{0}")]
-    RateLimited(Over),
+    RateLimited(RateExceeded),
     /// The member is closing down.
     #[error("the member is shutting down")]
     Draining,
@@ -143,7 +143,7 @@ pub enum ReadError {
 pub enum InitializeError {
     /// The list is empty, or lacks this member as a voter.
     #[error("the members must be voters and include this one, {id:x}")]
-    NotAmongThem {
+    InvalidMembers {
         /// This member.
         id: u64,
     },
@@ -163,7 +163,7 @@ pub enum InitializeError {
 pub enum TransferError {
     /// No other member votes.
     #[error("there is no other voter to lead")]
-    Alone,
+    NoOtherVoter,
     /// No other voter had everything and answered before the deadline, or none was elected.
     #[error("no other voter took over before the deadline")]
     Deadline,

@@ -2,56 +2,56 @@
 
 use std::sync::{Arc, PoisonError};
 
-use kvfleet_api::admin::{DiskRoom, MemberAddress, MemberStanding, MembershipChange};
+use kvfleet_api::admin::{DiskStats, MemberAddress, MemberInfo, MembershipChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     core::{Core, Raft, data_faults::DataFaults, leader::Leadership},
-    elsewhere::Lacking,
     engine::{
-        encoding::{Barrier, Change},
+        encoding::{Barrier, MemberChange},
         log_store::LogStore,
-        state_machine::{self, progress::Progress},
+        state_machine::{self, progress::ApplyProgress},
         types::LogId,
     },
-    error::{InitializeError, MembershipError, NotEverywhere, ProposeError, ReadError, StartError, TransferError},
+    error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
     leadership::{disk_stall::Stall, heartbeats, status::GroupStatus, transfer::transfer},
-    membership::{finish::finish_changes, form::initialize, join::Gatekeeper, removal::learn_of_removal, report},
-    network::Network,
-    parts::Parts,
+    maintenance::{purge_log::LogRetention, sweep::sweep},
+    membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
+    network::RaftNetwork,
+    parts::GroupParts,
     read::{
         freshness::Freshness,
-        linearizable::Queues,
+        linearizable::ReadQueues,
         local::{local_read, wait_revision},
         point::ReadPoint,
         readiness::readiness,
     },
-    serve::Served,
+    remote_history::HistoryQuery,
+    service::RaftService,
     settings::GroupSettings,
-    snapshot::transfers::{Place, SnapshotCounters, Transfers},
-    upkeep::{cut_log::Retention, sweep::sweep},
-    write::{inflow::Cost, wait_for_all::wait_for_all},
+    snapshot::transfers::{SnapshotCounters, SnapshotTransfers, StagingArea},
+    write::{forward_budget::ForwardCost, wait_for_all::wait_for_all},
 };
 use crate::{
     changefeed::Feeds,
-    limits::rate::{Rates, Way},
+    limits::rate::{RateLimiter, RateScope},
     log::Wal,
     peer::Transport,
-    raft::lru::Wanted,
+    raft::lru::VictimQuery,
     runtime,
-    state::{Changes, Command, Level, Machine, Response, Room, TenantId, Views, snapshot::Origin},
+    state::{Capacity, ChangeBatch, Command, Level, Machine, Response, TenantId, Views, snapshot::Origin},
     storage::{Store, StoreError},
 };
 
 /// How many seconds' worth of bytes the leader is told of late. A tenant that writes much and reads once a day must not wait for a day's bytes.
-const TOLD_LATE_SECONDS: u64 = 10;
+const MAX_UNREPORTED_SECONDS: u64 = 10;
 
 /// A running member of a group. A cheap handle.
 #[derive(Clone)]
 pub struct Group {
-    pub(super) parts: Arc<Parts>,
-    reads: Arc<Queues>,
+    pub(super) parts: Arc<GroupParts>,
+    reads: Arc<ReadQueues>,
 }
 
 impl Group {
@@ -69,73 +69,77 @@ impl Group {
         views: Views,
         transport: Transport,
     ) -> Result<Self, StartError> {
-        let config = settings.openraft()?;
+        let config = settings.openraft_config()?;
         if transport.id() != settings.id || transport.cluster() != settings.cluster_id {
-            return Err(StartError::OtherMember {
+            return Err(StartError::MemberMismatch {
                 transport: transport.id(),
                 group: settings.id,
             });
         }
-        if let Some(dropped) = wal.purged()
-            && machine.applied().is_none_or(|applied| applied.index < dropped.index)
+        if let Some(purged) = wal.purged()
+            && machine.applied().is_none_or(|applied| applied.index < purged.index)
         {
-            return Err(StartError::Behind {
-                dropped: dropped.index,
+            return Err(StartError::StateBehindLog {
+                purged: purged.index,
                 applied: machine.applied().map_or(0, |applied| applied.index),
             });
         }
-        transport.clock().hear_stamp(views.latest().stamp_ms());
-        let faults = Arc::new(DataFaults::new(machine.known()));
+        transport.clock().observe_timestamp(views.latest().clock_ms());
+        let faults = Arc::new(DataFaults::new(machine.max_level()));
         let (cluster, shard) = (settings.cluster_id, settings.shard);
-        let transfers = Arc::new(Transfers::new(Origin { cluster, shard }, Place::of(&machine), Arc::clone(&faults)));
+        let transfers = Arc::new(SnapshotTransfers::new(
+            Origin { cluster, shard },
+            StagingArea::of(&machine),
+            Arc::clone(&faults),
+        ));
         let log = LogStore::new(wal.clone());
-        let progress = Arc::new(Progress::new(machine.calls()));
+        let progress = Arc::new(ApplyProgress::new(machine.calls()));
         let applying = state_machine::start(machine, log.durable_end(), Arc::clone(&progress), {
             let faults = Arc::clone(&faults);
-            move |error: &StoreError| faults.cannot_apply(error)
+            move |error: &StoreError| faults.record_apply_error(error)
         });
-        let (machine, ended) = applying.map_err(|source| StartError::Apply { source })?;
+        let (machine, exit) = applying.map_err(|source| StartError::Apply { source })?;
         let freshness = Arc::new(Freshness::new());
-        let retention = Arc::new(Retention::new(machine.persisted()));
-        let network = Network::new(
+        let retention = Arc::new(LogRetention::new(machine.persisted()));
+        let network = RaftNetwork::new(
             transport.clone(),
             Arc::clone(&freshness),
             Arc::clone(&retention),
             Arc::clone(&transfers),
         );
         let started = Instant::now();
-        let raft = runtime::at_home(Raft::new(settings.id, config, network, log, machine)).await;
+        let raft = runtime::run_on_raft(Raft::new(settings.id, config, network, log, machine)).await;
         let raft = raft.map_err(|error| StartError::Recover { reason: error.to_string() })?;
-        let raft = raft.map_err(|fatal| match faults.too_new() {
+        let raft = raft.map_err(|fatal| match faults.level_error() {
             Some(error) => StartError::NewerLevel(error),
             None => StartError::Recover { reason: fatal.to_string() },
         })?;
         // Until openraft's loop answers, its figures are those of an empty log. A member with data would call itself blank for that moment, and
         // a cluster in memory is formed again when all of its members do. A loop that has ended is told by `failed`.
         let _ = raft.with_raft_state(|_| ()).await;
-        freshness.follow(raft.metrics());
+        freshness.set_metrics(raft.metrics());
 
         let core = Core::new(settings, (raft, started), wal, transport, views, faults);
-        let parts = Arc::new(Parts::new(core, (progress, ended), freshness, retention, transfers));
+        let parts = Arc::new(GroupParts::new(core, (progress, exit), freshness, retention, transfers));
         let core = &parts.core;
-        core.own([
+        core.track_tasks([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),
             runtime::spawn(heartbeats::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),
-            runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictions))),
+            runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictor))),
             runtime::spawn(Arc::clone(&parts.level).run()),
             runtime::spawn(finish_changes(Arc::clone(&parts.changes))),
-            runtime::spawn(learn_of_removal(Arc::clone(core), Arc::clone(&parts.status))),
+            runtime::spawn(detect_removal(Arc::clone(core), Arc::clone(&parts.status))),
             runtime::spawn(Arc::clone(&parts.health).watch()),
-            runtime::spawn(Arc::clone(&parts.log_cutter).run()),
+            runtime::spawn(Arc::clone(&parts.log_purger).run()),
             runtime::spawn(Arc::clone(&parts.digests).compare_checkpoints()),
-            runtime::spawn(Arc::clone(&parts.digests).scrub_now_and_then()),
-            runtime::spawn(Arc::clone(core).stop_when_damaged()),
-            runtime::spawn(Arc::clone(&parts.evictions).tell()),
+            runtime::spawn(Arc::clone(&parts.digests).scrub_periodically()),
+            runtime::spawn(Arc::clone(core).fail_on_damage()),
+            runtime::spawn(Arc::clone(&parts.evictor).report_reads()),
         ]);
-        let reads = Arc::new(Queues::new(core, runtime::spawn));
-        core.transport.set_service(Some(Arc::new(Served::new(Arc::clone(&parts)))));
+        let reads = Arc::new(ReadQueues::new(core, runtime::spawn));
+        core.transport.set_service(Some(Arc::new(RaftService::new(Arc::clone(&parts)))));
         Ok(Group { parts, reads })
     }
 
@@ -197,7 +201,7 @@ impl Group {
     /// durable and no thread of the group runs.
     pub async fn shutdown(&self) {
         let core = &self.parts.core;
-        if core.drain() {
+        if core.start_draining() {
             return;
         }
         core.transport.set_service(None);
@@ -205,11 +209,11 @@ impl Group {
         if let Err(error) = core.raft.shutdown().await {
             tracing::warn!(%error, "consensus did not stop cleanly");
         }
-        core.end_tasks();
-        core.publish_leadership(Leadership::OVER);
-        let ended = self.parts.apply_ended.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(ended) = ended {
-            match ended.await {
+        core.abort_tasks();
+        core.publish_leadership(Leadership::STOPPED);
+        let exit = self.parts.apply_exit.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(exit) = exit {
+            match exit.await {
                 Ok(Ok(()) | Err(StoreError::Failed)) => {}
                 Ok(Err(error)) => {
                     tracing::warn!(%error, "the state machine was not closed cleanly; the log replays the rest at the next start")
@@ -229,7 +233,7 @@ impl Group {
     }
 
     /// How far the log is cut, and what was sent and received instead.
-    pub fn snapshots(&self) -> SnapshotCounters {
+    pub fn snapshot_counters(&self) -> SnapshotCounters {
         let metrics = self.parts.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         SnapshotCounters {
@@ -252,7 +256,7 @@ impl Group {
 
     /// The feature levels that this member's program knows, lowest and highest.
     pub fn supported_levels(&self) -> (Level, Level) {
-        (Level::FIRST, self.parts.core.faults.known)
+        (Level::FIRST, self.parts.core.faults.max_level)
     }
 
     /// Who or what holds the feature level, as this member, leading, found at its last look; empty where it does not look.
@@ -276,8 +280,8 @@ impl Group {
     }
 
     /// That the log asks for a feature level above this program's, once it does. [`Group::failed`] returns then, too.
-    pub fn too_new(&self) -> Option<StoreError> {
-        self.parts.core.faults.too_new()
+    pub fn level_error(&self) -> Option<StoreError> {
+        self.parts.core.faults.level_error()
     }
 }
 
@@ -288,7 +292,7 @@ impl Group {
     /// # Errors
     /// [`ProposeError`]; where it carries an outcome, that says whether the command may have been applied.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Response, ProposeError> {
-        self.parts.writes.propose(command, Cost::default(), deadline).await
+        self.parts.writes.propose(command, ForwardCost::default(), deadline).await
     }
 
     /// The same for a tenant's command. `cost` travels with it to the leader, which refuses it when the tenant sends too fast, or when too much
@@ -296,15 +300,15 @@ impl Group {
     ///
     /// # Errors
     /// [`ProposeError`].
-    pub async fn propose_for(&self, command: Command, cost: Cost, deadline: Instant) -> Result<Response, ProposeError> {
+    pub async fn propose_with_cost(&self, command: Command, cost: ForwardCost, deadline: Instant) -> Result<Response, ProposeError> {
         self.parts.writes.propose(command, cost, deadline).await
     }
 
     /// Returns when every voter has applied this revision: from then on local reads see it on every one of them.
     ///
     /// # Errors
-    /// [`NotEverywhere`] at the deadline. The write stands nevertheless.
-    pub async fn wait_everywhere(&self, revision: u64, deadline: Instant) -> Result<(), NotEverywhere> {
+    /// [`NotFullyApplied`] at the deadline. The write stands nevertheless.
+    pub async fn wait_all_applied(&self, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
         wait_for_all(&self.parts.core, revision, deadline).await
     }
 
@@ -321,7 +325,7 @@ impl Group {
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn read_for(&self, payer: Option<TenantId>, barrier: Barrier, deadline: Instant) -> Result<ReadPoint, ReadError> {
+    pub async fn read_barrier_for(&self, payer: Option<TenantId>, barrier: Barrier, deadline: Instant) -> Result<ReadPoint, ReadError> {
         self.reads.read(barrier, payer, deadline).await
     }
 
@@ -335,53 +339,60 @@ impl Group {
     }
 
     /// What each tenant may send by this member.
-    pub fn rates(&self) -> &Rates {
+    pub fn rates(&self) -> &RateLimiter {
         &self.parts.core.rates
     }
 
     /// Counts the bytes of a request that has been answered, where the tenant's are limited. What was received has gone to the leader with the
     /// command; it learns of what was sent with the next read.
-    pub fn spend(&self, tenant: TenantId, way: Way, received: u64, sent: u64) {
+    pub fn charge_bytes(&self, tenant: TenantId, scope: RateScope, received: u64, sent: u64) {
         let core = &self.parts.core;
-        if !core.rates.counts_bytes(tenant, way) {
+        if !core.rates.limits_bytes(tenant, scope) {
             return;
         }
-        core.rates.spend(tenant, way, received.saturating_add(sent));
-        if way == Way::Leader && !core.leadership.borrow().own {
+        core.rates.charge_bytes(tenant, scope, received.saturating_add(sent));
+        if scope == RateScope::Leader && !core.leadership.borrow().is_leader {
             let limit = core.views.peek().rate_limit(tenant).and_then(|limit| limit.bytes_per_second);
-            core.rates.keep(tenant, sent, limit.unwrap_or(0).saturating_mul(TOLD_LATE_SECONDS));
+            core.rates
+                .defer_bytes(tenant, sent, limit.unwrap_or(0).saturating_mul(MAX_UNREPORTED_SECONDS));
         }
     }
 
     /// Notes that a record of a tenant that evicts was read, in the state of this revision.
-    pub fn note_read(&self, tenant: TenantId, key: &str, revision: u64) {
-        self.parts.evictions.read(tenant, key, revision);
+    pub fn record_read(&self, tenant: TenantId, key: &str, revision: u64) {
+        self.parts.evictor.record_read(tenant, key, revision);
     }
 
     /// Records of a full cache that may go for a write that brings so much and names these keys: coldest first, as the leader knows it.
     ///
     /// # Errors
     /// [`ReadError`]
-    pub async fn victims(&self, tenant: TenantId, room: Room, own: Vec<String>, deadline: Instant) -> Result<Vec<String>, ReadError> {
-        self.parts.evictions.ask(Wanted { tenant, room, own }, deadline).await
+    pub async fn victims(
+        &self,
+        tenant: TenantId,
+        space: Capacity,
+        protected: Vec<String>,
+        deadline: Instant,
+    ) -> Result<Vec<String>, ReadError> {
+        self.parts.evictor.victims(VictimQuery { tenant, space, protected }, deadline).await
     }
 
     /// From now on other members get changes of records from here that they lack.
-    pub fn tell_others_of(&self, feeds: Feeds) {
-        self.parts.elsewhere.tell(feeds);
+    pub fn serve_history(&self, feeds: Feeds) {
+        self.parts.remote_history.set_feeds(feeds);
     }
 
     /// Changes of records that this member no longer has, from one that does; none when no member that answers has them.
-    pub async fn changes_elsewhere(&self, lacking: &Lacking, deadline: Instant) -> Option<Changes> {
-        self.parts.elsewhere.ask(lacking, deadline).await
+    pub async fn fetch_history(&self, query: &HistoryQuery, deadline: Instant) -> Option<ChangeBatch> {
+        self.parts.remote_history.fetch(query, deadline).await
     }
 
     /// The same group for readers of the runtime that this is called in. Their questions are put together there and only then cross to Raft's
     /// threads: two wake-ups across runtimes for all readers that wait, in place of two for each.
     #[must_use]
-    pub fn for_readers_here(&self) -> Group {
+    pub fn with_read_queues(&self) -> Group {
         Group {
-            reads: Arc::new(Queues::new(&self.parts.core, tokio::spawn)),
+            reads: Arc::new(ReadQueues::new(&self.parts.core, tokio::spawn)),
             ..self.clone()
         }
     }
@@ -399,7 +410,7 @@ impl Group {
     /// The shard's time as far as this member knows it without asking, Unix milliseconds. No single machine's clock decides it.
     pub fn now_ms(&self) -> u64 {
         let core = &self.parts.core;
-        core.transport.clock().local(core.views.latest().stamp_ms())
+        core.transport.clock().local_now(core.views.latest().clock_ms())
     }
 
     /// Returns when this member has applied this revision.
@@ -431,9 +442,12 @@ impl Group {
     }
 
     /// This member's file system as it was last measured; none before that.
-    pub fn disk_room(&self) -> Option<DiskRoom> {
+    pub fn disk_headroom(&self) -> Option<DiskStats> {
         let space = self.parts.core.transport.disk_space();
-        space.volume().map(|size| DiskRoom { size, room: space.own() })
+        space.volume().map(|size| DiskStats {
+            size,
+            room: space.local_free(),
+        })
     }
 
     /// Changes who belongs to the group, through the leader, whichever member that is. A leader that is to be removed hands leadership over
@@ -441,13 +455,13 @@ impl Group {
     ///
     /// # Errors
     /// [`MembershipError`]; after [`MembershipError::StillRunning`] the change goes on without its caller.
-    pub async fn change_members(&self, change: Change, deadline: Instant) -> Result<(), MembershipError> {
+    pub async fn change_members(&self, change: MemberChange, deadline: Instant) -> Result<(), MembershipError> {
         self.parts.changes.change_members(change, deadline).await
     }
 
     /// The members with their roles; on the leader also how far each is behind and when it was heard.
-    pub fn standings(&self) -> Vec<MemberStanding> {
-        report::standings(&self.parts.core)
+    pub fn member_statuses(&self) -> Vec<MemberInfo> {
+        report::member_statuses(&self.parts.core)
     }
 
     /// The change that this member, leading, carries out.
@@ -456,8 +470,8 @@ impl Group {
     }
 
     /// From now on join tokens are looked at by this; before, no member joins by one.
-    pub fn admit_by(&self, gatekeeper: Gatekeeper) {
-        self.parts.joins.admit_by(gatekeeper);
+    pub fn set_token_verifier(&self, verifier: JoinTokenVerifier) {
+        self.parts.joins.set_verifier(verifier);
     }
 
     /// Returns when this member knows that it was removed from its group. It stands for no election then and is not ready.

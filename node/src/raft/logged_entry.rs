@@ -8,7 +8,7 @@ use kvfleet_api::admin::MemberAddress;
 
 use super::engine::{
     encoding,
-    types::{Data, Member, Membership, Payload, members},
+    types::{EntryData, Member, Membership, Payload, members},
 };
 use crate::state::{
     Proposal,
@@ -21,7 +21,7 @@ use crate::state::{
     clippy::large_enum_variant,
     reason = "nearly every entry holds a command, and a box would cost each an allocation"
 )]
-pub enum Logged {
+pub enum LoggedEntry {
     /// A new leader's first entry.
     Blank,
     /// A command with its stamp.
@@ -39,29 +39,29 @@ pub enum Logged {
     Unreadable(String),
 }
 
-impl Logged {
+impl LoggedEntry {
     /// Reads the payload of a log entry.
-    pub fn read(payload: Bytes) -> Logged {
+    pub fn decode(payload: Bytes) -> LoggedEntry {
         match encoding::decode_payload(payload) {
-            Ok(Payload::Blank) => Logged::Blank,
-            Ok(Payload::Normal(Data(bytes))) => match entry::decode(&bytes) {
-                Ok(Proposals::One(proposal)) => Logged::Proposal(*proposal),
-                Ok(Proposals::Many(writes)) => Logged::Writes(writes),
-                Err(error) => Logged::Unreadable(error.to_string()),
+            Ok(Payload::Blank) => LoggedEntry::Blank,
+            Ok(Payload::Normal(EntryData(bytes))) => match entry::decode(&bytes) {
+                Ok(Proposals::One(proposal)) => LoggedEntry::Proposal(*proposal),
+                Ok(Proposals::Many(writes)) => LoggedEntry::Writes(writes),
+                Err(error) => LoggedEntry::Unreadable(error.to_string()),
             },
             Ok(Payload::Membership(membership)) => {
                 let configurations = membership.get_joint_config().iter();
-                Logged::Membership {
+                LoggedEntry::Membership {
                     configurations: configurations.map(|voters| voters.iter().copied().collect()).collect(),
                     members: members(&membership),
                 }
             }
-            Err(error) => Logged::Unreadable(error.to_string()),
+            Err(error) => LoggedEntry::Unreadable(error.to_string()),
         }
     }
 }
 
-/// Encodes the fields of [`Logged::Membership`] as a log entry. Returns `None` if a voter is not among `members`.
+/// Encodes the fields of [`LoggedEntry::Membership`] as a log entry. Returns `None` if a voter is not among `members`.
 pub fn membership_payload(configurations: Vec<Vec<u64>>, members: Vec<MemberAddress>) -> Option<Bytes> {
     let configurations = configurations.into_iter().map(|voters| voters.into_iter().collect()).collect();
     let member = |MemberAddress { id, name, peer, .. }| (id, Member { name, peer });

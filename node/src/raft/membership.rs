@@ -5,15 +5,15 @@
 //! lost its answer asks again, whichever member leads then. Voters change by joint consensus only; a leader that finds a change half done,
 //! because the one before it was lost in between, finishes it.
 
-pub(super) mod ask_group;
-pub(super) mod carry_out;
-pub(super) mod change;
 mod check;
+pub(super) mod client;
 pub(super) mod finish;
 pub(super) mod form;
+pub(super) mod forward;
 pub(super) mod join;
+mod progress;
 pub(super) mod rebuild;
 pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod report;
-mod standing;
+pub(super) mod runner;

@@ -32,66 +32,71 @@ use tokio::time::Instant;
 
 use super::{
     engine::{
-        encoding::{Answered, AppendCall, Body, Unreadable},
-        snapshot::{Contents, Snapshot},
+        encoding::{AppendRequest, AppendResponse, RpcBody, WireError},
+        snapshot::{Snapshot, SnapshotContents},
         types::{Member, Types, Vote},
     },
-    read::freshness::{Freshness, Heard},
-    snapshot::transfers::Transfers,
-    upkeep::cut_log::Retention,
+    maintenance::purge_log::LogRetention,
+    read::freshness::{Freshness, LastTick},
+    snapshot::transfers::SnapshotTransfers,
 };
-use crate::peer::{CallError, Lane, Method, PeerAddress, Pending, Transport};
+use crate::peer::{CallError, Lane, PeerAddress, PendingResponse, RpcMethod, Transport};
 
 /// How many appends may be under way to one follower: one that it stores, one that is on its way meanwhile …
-const WINDOW: usize = 2;
+const MAX_IN_FLIGHT: usize = 2;
 /// … and how many of their bytes.
-const WINDOW_BYTES: usize = 16 << 20;
+const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
 /// An append of fewer bytes than this is alone under way. Entries that come meanwhile fill the next one: otherwise a busy leader sends every
 /// handful of them by itself, and each costs the follower a flush, an answer and several changes of threads.
-const WORTH_OVERLAPPING: usize = 64 << 10;
+const MIN_PIPELINE_BYTES: usize = 64 << 10;
 /// A follower that takes longer than this to store entries is tried again.
-const APPEND_LIMIT: Duration = Duration::from_secs(5);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Error = RPCError<Types>;
 
 /// Makes clients.
-pub(super) struct Network(Arc<Shared>);
+pub(super) struct RaftNetwork(Arc<Shared>);
 
 /// What all clients use.
 struct Shared {
     transport: Transport,
     streams: AtomicU64,
     freshness: Arc<Freshness>,
-    retention: Arc<Retention>,
+    retention: Arc<LogRetention>,
     /// The ticks heard, by follower; its clients share one.
-    heard: Mutex<BTreeMap<u64, Heard>>,
-    transfers: Arc<Transfers>,
+    last_ticks: Mutex<BTreeMap<u64, LastTick>>,
+    transfers: Arc<SnapshotTransfers>,
 }
 
-impl Network {
-    pub(super) fn new(transport: Transport, freshness: Arc<Freshness>, retention: Arc<Retention>, transfers: Arc<Transfers>) -> Self {
-        Network(Arc::new(Shared {
+impl RaftNetwork {
+    pub(super) fn new(
+        transport: Transport,
+        freshness: Arc<Freshness>,
+        retention: Arc<LogRetention>,
+        transfers: Arc<SnapshotTransfers>,
+    ) -> Self {
+        RaftNetwork(Arc::new(Shared {
             transport,
             freshness,
             retention,
-            heard: Mutex::default(),
+            last_ticks: Mutex::default(),
             transfers,
             streams: AtomicU64::new(1),
         }))
     }
 
     fn client(&self, target: u64, node: &Member, lane: Lane) -> Client {
-        let mut heard = self.0.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_ticks = self.0.last_ticks.lock().unwrap_or_else(PoisonError::into_inner);
         Client {
             shared: Arc::clone(&self.0),
-            peer: node.called_at(target),
+            peer: node.peer_address(target),
             lane,
-            heard: Arc::clone(heard.entry(target).or_default()),
+            last_tick: Arc::clone(last_ticks.entry(target).or_default()),
         }
     }
 }
 
-impl RaftNetworkFactory<Types> for Network {
+impl RaftNetworkFactory<Types> for RaftNetwork {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, node: &Member) -> Client {
@@ -109,44 +114,44 @@ pub(super) struct Client {
     peer: PeerAddress,
     /// The lane of its appends; everything else goes on the control lane.
     lane: Lane,
-    heard: Heard,
+    last_tick: LastTick,
 }
 
 impl Client {
-    fn append(&self, stream: Option<u64>, request: AppendEntriesRequest<Types>) -> Bytes {
-        let call = AppendCall {
+    fn encode_append(&self, stream: Option<u64>, request: AppendEntriesRequest<Types>) -> Bytes {
+        let append = AppendRequest {
             stream,
-            told: self.shared.freshness.tell(&self.heard),
-            unneeded: self.shared.retention.unneeded(),
+            commit: self.shared.freshness.commit_info(&self.last_tick),
+            first_needed: self.shared.retention.first_needed(),
             request,
         };
-        call.encode()
+        append.encode()
     }
 
-    fn appended(&self, Answered { tick, result }: Answered) -> StreamAppendResult<Types> {
-        self.heard.store(tick, Ordering::Release);
+    fn record_response(&self, AppendResponse { tick, result }: AppendResponse) -> StreamAppendResult<Types> {
+        self.last_tick.store(tick, Ordering::Release);
         result
     }
 
-    async fn call<A: Body>(&self, method: Method, body: Bytes, option: &RPCOption, action: RPCTypes) -> Result<A, Error> {
-        let limit = option.hard_ttl();
-        let answer = self
+    async fn call<A: RpcBody>(&self, method: RpcMethod, body: Bytes, option: &RPCOption, action: RPCTypes) -> Result<A, Error> {
+        let timeout = option.hard_ttl();
+        let response = self
             .shared
             .transport
-            .call(&self.peer, Lane::Control, method, body, Instant::now() + limit);
-        let answer = answer.await.map_err(|error| self.error(error, action, limit))?;
-        A::decode(answer).map_err(unreadable)
+            .call(&self.peer, Lane::Control, method, body, Instant::now() + timeout);
+        let response = response.await.map_err(|error| self.error(error, action, timeout))?;
+        A::decode(response).map_err(decode_error)
     }
 
     fn error(&self, error: CallError, action: RPCTypes, timeout: Duration) -> Error {
         match error {
-            CallError::Late { target } => RPCError::Timeout(Timeout {
+            CallError::TimedOut { target } => RPCError::Timeout(Timeout {
                 action,
                 id: self.shared.transport.id(),
                 target,
                 timeout,
             }),
-            CallError::Broken { .. } => RPCError::Network(NetworkError::new(&error)),
+            CallError::Disconnected { .. } => RPCError::Network(NetworkError::new(&error)),
             // openraft pauses before it tries again.
             CallError::Unreachable { .. } | CallError::OtherShard { .. } | CallError::Refused { .. } => {
                 RPCError::Unreachable(Unreachable::new(&error))
@@ -155,21 +160,21 @@ impl Client {
     }
 }
 
-fn unreadable(error: Unreadable) -> Error {
+fn decode_error(error: WireError) -> Error {
     RPCError::Network(NetworkError::new(&error))
 }
 
 impl RaftNetworkV2<Types> for Client {
-    type SnapshotData = Contents;
+    type SnapshotData = SnapshotContents;
 
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, Error> {
-        let body = self.append(None, request);
-        let answer = self.call(Method::Append, body, &option, RPCTypes::AppendEntries).await?;
-        Ok(AppendEntriesResponse::from(self.appended(answer)))
+        let body = self.encode_append(None, request);
+        let response = self.call(RpcMethod::Append, body, &option, RPCTypes::AppendEntries).await?;
+        Ok(AppendEntriesResponse::from(self.record_response(response)))
     }
 
     fn stream_append<'s, S>(
@@ -183,32 +188,32 @@ impl RaftNetworkV2<Types> for Client {
         if self.lane != Lane::Log {
             return stream_append_sequential(self, input, option);
         }
-        let number = self.shared.streams.fetch_add(1, Ordering::Relaxed);
+        let stream_id = self.shared.streams.fetch_add(1, Ordering::Relaxed);
         let pipeline = Pipeline {
             client: self,
-            number,
+            stream_id,
             input: Some(input),
-            flying: VecDeque::new(),
+            in_flight: VecDeque::new(),
             bytes: 0,
         };
-        let answers = stream::unfold(Some(pipeline), |pipeline| async move {
+        let responses = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let item = pipeline.next().await?;
             // After a conflict, a higher vote or an error what is still under way has no meaning.
-            let rest = matches!(item, Ok(Ok(_))).then_some(pipeline);
-            Some((item, rest))
+            let next_state = matches!(item, Ok(Ok(_))).then_some(pipeline);
+            Some((item, next_state))
         });
-        async move { Ok(answers.boxed()) }.boxed()
+        async move { Ok(responses.boxed()) }.boxed()
     }
 
     async fn vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, Error> {
-        self.call(Method::Vote, request.encode(), &option, RPCTypes::Vote).await
+        self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await
     }
 
     /// Unlike openraft's default, a member that cannot be asked grants nothing: otherwise a member that is cut off would grant itself a
     /// quorum and raise its term.
     async fn pre_vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, Error> {
-        self.call(Method::PreVote, request.encode(), &option, RPCTypes::Vote).await
+        self.call(RpcMethod::PreVote, request.encode(), &option, RPCTypes::Vote).await
     }
 
     async fn full_snapshot(
@@ -235,7 +240,7 @@ impl RaftNetworkV2<Types> for Client {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, Error> {
         let body = request.encode();
-        self.call(Method::TransferLeader, body, &option, RPCTypes::TransferLeader).await
+        self.call(RpcMethod::TransferLeader, body, &option, RPCTypes::TransferLeader).await
     }
 }
 
@@ -247,17 +252,17 @@ struct TooFarBehind;
 /// Appends under way to one follower: sent as openraft gives them, answered in order.
 struct Pipeline<'s, S> {
     client: &'s Client,
-    number: u64,
+    stream_id: u64,
     /// None when openraft has no more.
     input: Option<S>,
-    flying: VecDeque<Flight>,
+    in_flight: VecDeque<InFlightAppend>,
     bytes: usize,
 }
 
-struct Flight {
-    pending: Pending,
+struct InFlightAppend {
+    pending: PendingResponse,
     bytes: usize,
-    give_up: Instant,
+    deadline: Instant,
 }
 
 impl<S> Pipeline<'_, S>
@@ -267,24 +272,24 @@ where
     /// The next answer; none when everything given was answered.
     async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, Error>> {
         loop {
-            let room = self.flying.len() < WINDOW && (WORTH_OVERLAPPING..WINDOW_BYTES).contains(&self.bytes);
-            let given = match (&mut self.input, self.flying.front_mut()) {
+            let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&self.bytes);
+            let next_request = match (&mut self.input, self.in_flight.front_mut()) {
                 (Some(input), None) => input.next().await,
-                (Some(input), Some(front)) if room => tokio::select! {
+                (Some(input), Some(front)) if has_capacity => tokio::select! {
                     biased;
-                    answer = &mut front.pending => return Some(self.landed(answer)),
-                    given = input.next() => given,
-                    () = tokio::time::sleep_until(front.give_up) => return Some(Err(self.late())),
+                    response = &mut front.pending => return Some(self.complete(response)),
+                    next_request = input.next() => next_request,
+                    () = tokio::time::sleep_until(front.deadline) => return Some(Err(self.timeout_error())),
                 },
                 (_, Some(front)) => {
-                    return Some(match tokio::time::timeout_at(front.give_up, &mut front.pending).await {
-                        Ok(answer) => self.landed(answer),
-                        Err(_) => Err(self.late()),
+                    return Some(match tokio::time::timeout_at(front.deadline, &mut front.pending).await {
+                        Ok(response) => self.complete(response),
+                        Err(_) => Err(self.timeout_error()),
                     });
                 }
                 (None, None) => return None,
             };
-            match given {
+            match next_request {
                 Some(request) => {
                     if let Err(error) = self.send(request).await {
                         return Some(Err(error));
@@ -302,30 +307,30 @@ where
         if !shared.retention.may_send(first) {
             return Err(RPCError::Unreachable(Unreachable::new(&TooFarBehind)));
         }
-        let body = self.client.append(Some(self.number), request);
+        let body = self.client.encode_append(Some(self.stream_id), request);
         let bytes = body.len();
-        let give_up = Instant::now() + APPEND_LIMIT;
-        let begun = shared.transport.begin(peer, Lane::Log, Method::Append, body).await;
-        let pending = begun.map_err(|error| self.error(error))?;
+        let deadline = Instant::now() + APPEND_TIMEOUT;
+        let sent = shared.transport.send(peer, Lane::Log, RpcMethod::Append, body).await;
+        let pending = sent.map_err(|error| self.error(error))?;
         self.bytes += bytes;
-        self.flying.push_back(Flight { pending, bytes, give_up });
+        self.in_flight.push_back(InFlightAppend { pending, bytes, deadline });
         Ok(())
     }
 
-    fn landed(&mut self, answer: Result<Bytes, CallError>) -> Result<StreamAppendResult<Types>, Error> {
-        if let Some(flight) = self.flying.pop_front() {
-            self.bytes -= flight.bytes;
+    fn complete(&mut self, response: Result<Bytes, CallError>) -> Result<StreamAppendResult<Types>, Error> {
+        if let Some(append) = self.in_flight.pop_front() {
+            self.bytes -= append.bytes;
         }
-        let answer = answer.map_err(|error| self.error(error))?;
-        Ok(self.client.appended(Answered::decode(answer).map_err(unreadable)?))
+        let response = response.map_err(|error| self.error(error))?;
+        Ok(self.client.record_response(AppendResponse::decode(response).map_err(decode_error)?))
     }
 
-    fn late(&self) -> Error {
+    fn timeout_error(&self) -> Error {
         let target = self.client.peer.id;
-        self.error(CallError::Late { target })
+        self.error(CallError::TimedOut { target })
     }
 
     fn error(&self, error: CallError) -> Error {
-        self.client.error(error, RPCTypes::AppendEntries, APPEND_LIMIT)
+        self.client.error(error, RPCTypes::AppendEntries, APPEND_TIMEOUT)
     }
 }

@@ -4,66 +4,66 @@ use std::sync::{Arc, Mutex};
 
 use super::{
     core::Core,
-    elsewhere::Elsewhere,
-    engine::state_machine::{Ended, progress::Progress},
-    evict::Evictions,
+    engine::state_machine::{ApplyExit, progress::ApplyProgress},
+    evict::Evictor,
     leadership::{leader_health::LeaderHealth, status::StatusWatch},
-    membership::{carry_out::Changes, join::Joins},
-    read::{expiry::TimeRecorder, freshness::Freshness},
-    snapshot::transfers::Transfers,
-    upkeep::{
-        compare_digests::Digests,
-        cut_log::{LogCutter, Retention},
+    maintenance::{
+        compare_digests::DigestChecker,
+        purge_log::{LogPurger, LogRetention},
         raise_level::LevelRaiser,
     },
-    write::propose::Writes,
+    membership::{join::JoinHandler, runner::ChangeRunner},
+    read::{expiry::TimeRecorder, freshness::Freshness},
+    remote_history::RemoteHistory,
+    snapshot::transfers::SnapshotTransfers,
+    write::propose::WriteRouter,
 };
 
-pub(super) struct Parts {
+pub(super) struct GroupParts {
     pub(super) core: Arc<Core>,
     /// The apply thread's.
-    pub(super) progress: Arc<Progress>,
-    pub(super) apply_ended: Mutex<Option<Ended>>,
+    pub(super) progress: Arc<ApplyProgress>,
+    pub(super) apply_exit: Mutex<Option<ApplyExit>>,
     pub(super) status: Arc<StatusWatch>,
     pub(super) health: Arc<LeaderHealth>,
-    pub(super) writes: Arc<Writes>,
+    pub(super) writes: Arc<WriteRouter>,
     pub(super) freshness: Arc<Freshness>,
     pub(super) time: TimeRecorder,
-    pub(super) changes: Arc<Changes>,
-    pub(super) joins: Joins,
-    pub(super) transfers: Arc<Transfers>,
-    pub(super) retention: Arc<Retention>,
-    pub(super) log_cutter: Arc<LogCutter>,
-    pub(super) digests: Arc<Digests>,
+    pub(super) changes: Arc<ChangeRunner>,
+    pub(super) joins: JoinHandler,
+    pub(super) transfers: Arc<SnapshotTransfers>,
+    pub(super) retention: Arc<LogRetention>,
+    pub(super) log_purger: Arc<LogPurger>,
+    pub(super) digests: Arc<DigestChecker>,
     pub(super) level: Arc<LevelRaiser>,
-    pub(super) evictions: Arc<Evictions>,
-    pub(super) elsewhere: Elsewhere,
+    pub(super) evictor: Arc<Evictor>,
+    pub(super) remote_history: RemoteHistory,
 }
 
-impl Parts {
+impl GroupParts {
     pub(super) fn new(
         core: Core,
-        (progress, ended): (Arc<Progress>, Ended),
+        (progress, exit): (Arc<ApplyProgress>, ApplyExit),
         freshness: Arc<Freshness>,
-        retention: Arc<Retention>,
-        transfers: Arc<Transfers>,
+        retention: Arc<LogRetention>,
+        transfers: Arc<SnapshotTransfers>,
     ) -> Self {
         let core = Arc::new(core);
         let health = Arc::new(LeaderHealth::new(Arc::clone(&core), Arc::clone(&progress)));
-        let writes = Arc::new(Writes::new(Arc::clone(&core), Arc::clone(&health)));
-        let changes = Arc::new(Changes::new(Arc::clone(&core)));
-        Parts {
+        let writes = Arc::new(WriteRouter::new(Arc::clone(&core), Arc::clone(&health)));
+        let changes = Arc::new(ChangeRunner::new(Arc::clone(&core)));
+        GroupParts {
             status: Arc::new(StatusWatch::new(Arc::clone(&core))),
             time: TimeRecorder::new(Arc::clone(&core), Arc::clone(&writes)),
-            joins: Joins::new(Arc::clone(&writes), Arc::clone(&changes)),
-            log_cutter: Arc::new(LogCutter::new(Arc::clone(&core), Arc::clone(&retention), Arc::clone(&transfers))),
-            digests: Arc::new(Digests::new(Arc::clone(&core))),
+            joins: JoinHandler::new(Arc::clone(&writes), Arc::clone(&changes)),
+            log_purger: Arc::new(LogPurger::new(Arc::clone(&core), Arc::clone(&retention), Arc::clone(&transfers))),
+            digests: Arc::new(DigestChecker::new(Arc::clone(&core))),
             level: Arc::new(LevelRaiser::new(Arc::clone(&core), Arc::clone(&changes))),
-            evictions: Arc::new(Evictions::new(Arc::clone(&core))),
-            elsewhere: Elsewhere::new(Arc::clone(&core)),
+            evictor: Arc::new(Evictor::new(Arc::clone(&core))),
+            remote_history: RemoteHistory::new(Arc::clone(&core)),
             core,
             progress,
-            apply_ended: Mutex::new(Some(ended)),
+            apply_exit: Mutex::new(Some(exit)),
             health,
             writes,
             freshness,

@@ -8,10 +8,10 @@ use openraft::{Config, SnapshotPolicy};
 use super::error::StartError;
 
 /// The longest round trip between members that handovers and replacements allow for.
-const ROUND_TRIP: Duration = Duration::from_millis(250);
+const MAX_ROUND_TRIP: Duration = Duration::from_millis(250);
 
 /// A follower that lacks much is told of each message that it has stored, and the next is on its way by then: longer ones gain nothing.
-const MESSAGE_ENTRIES: u64 = 1_024;
+const MAX_APPEND_ENTRIES: u64 = 1_024;
 
 /// What one member of a group needs to know.
 #[derive(Clone, Debug)]
@@ -53,20 +53,20 @@ impl GroupSettings {
 
     /// The age up to which an acknowledgement shows that a follower is running now. The age counts from the sending of the request.
     pub(super) fn recent_ack(&self) -> Duration {
-        2 * self.heartbeat_interval + ROUND_TRIP.min(self.election_timeout / 3)
+        2 * self.heartbeat_interval + MAX_ROUND_TRIP.min(self.election_timeout / 3)
     }
 
-    pub(super) fn openraft(&self) -> Result<Arc<Config>, StartError> {
+    pub(super) fn openraft_config(&self) -> Result<Arc<Config>, StartError> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let election = millis(self.election_timeout);
         let heartbeat = millis(self.heartbeat_interval);
-        let longest = (election / 3).saturating_mul(2);
+        let election_max = (election / 3).saturating_mul(2);
         let config = Config {
             cluster_name: format!("{}/{}", self.cluster_id, self.shard),
             heartbeat_interval: heartbeat,
             heartbeat_min_interval: Some(heartbeat / 2),
             election_timeout_min: election / 3,
-            election_timeout_max: longest,
+            election_timeout_max: election_max,
             enable_pre_vote: Some(true),
             // A leader that restarts is elected like any other: its state machine may be behind.
             enable_leader_restore: Some(false),
@@ -75,11 +75,11 @@ impl GroupSettings {
             // `leadership::heartbeats` sends the heartbeats, and suspends them without a quorum.
             enable_heartbeat: false,
             quorum_loss_probe_interval: None,
-            max_payload_entries: self.max_batch.min(MESSAGE_ENTRIES),
+            max_payload_entries: self.max_batch.min(MAX_APPEND_ENTRIES),
             max_append_entries: Some(self.max_batch),
             api_batch_capacity: self.max_batch,
             api_batch_linger_ms: 0,
-            // `upkeep::cut_log` decides when, and how much of the log goes then: by bytes, which openraft does not know.
+            // `maintenance::purge_log` decides when, and how much of the log goes then: by bytes, which openraft does not know.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             purge_batch_size: 1,

@@ -1,32 +1,32 @@
 //! Groups of real members in one process: real sockets on loopback with mutual TLS, real logs and real state machines in temporary
 //! directories. Nothing waits for a fixed time; conditions are awaited, with a limit that fails the test.
 
-mod changing;
+mod append_batching;
+pub(super) mod assertions;
 pub(super) mod commands;
 mod consistency;
-mod deleting;
-mod disks;
-mod elsewhere;
-mod evicting;
-mod fleet;
-mod forming;
-mod gate;
-mod grouping;
-mod inflow;
+mod disk_faults;
+mod eviction;
+mod failover;
+mod faulty_disk;
+mod feature_levels;
+mod formation;
+mod forward_budget;
 mod latency;
-mod losing;
-mod messages;
-mod raising;
-mod rating;
-mod reading;
-pub(super) mod refused;
-mod refusing;
-mod repeated;
-mod retaining;
+mod leadership_transfer;
+mod linearizable_reads;
+mod log_retention;
+mod membership_changes;
+mod peer_rejection;
+mod range_deletes;
+mod rate_limits;
+mod remote_history;
 #[cfg(tokio_unstable)]
 mod simulation;
-mod snapshotting;
+mod snapshots;
 mod storage_suite;
+mod test_cluster;
 #[cfg(not(tokio_unstable))]
 mod threads;
-mod transferring;
+mod workload;
+mod write_batching;

@@ -4,8 +4,8 @@
 //! On the leader a command waits in a queue, from which one task makes entries: as many writes as wait share one. Each keeps its own
 //! deadline and its own answer.
 
-mod flying;
-pub(super) mod inflow;
+pub(super) mod forward_budget;
+mod in_flight;
 pub(super) mod prepared;
 pub(super) mod propose;
 mod proposer;

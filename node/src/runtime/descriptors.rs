@@ -9,34 +9,34 @@ use std::{io, os::fd::AsRawFd};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// With fewer the member would serve a handful of clients and wait for descriptors all day.
-const LEAST: u64 = 512;
+const MIN_LIMIT: u64 = 512;
 /// More than all shares together at their largest; the soft limit is not raised beyond it.
-const ENOUGH: u64 = 65_536;
+const MAX_LIMIT: u64 = 65_536;
 /// What the storage engine keeps open at most: its own default.
-const STORE_MOST: u64 = 900;
+const MAX_STORE: u64 = 900;
 /// Segments of the log (4 GiB are 64), journals, files that are being written, certificates, connections to other members, epoll.
-const FILES_MOST: u64 = 1_024;
+const MAX_FILES: u64 = 1_024;
 /// Connections of the data port.
-const DATA_MOST: u64 = 8_192;
+const MAX_DATA: u64 = 8_192;
 /// Connections to members of other shards.
-const RELAY_MOST: u64 = 1_280;
+const MAX_RELAY: u64 = 1_280;
 /// Connections of each other port.
-const OTHER_MOST: u64 = 256;
+const MAX_OTHER: u64 = 256;
 /// Health, metrics, admin; the peer port's callers without and with a certificate.
-const OTHERS: u64 = 5;
+const OTHER_PORTS: u64 = 5;
 /// A lowest free descriptor this close to the limit means that files can hardly be opened any more.
-const SHORT: u64 = 16;
+const HEADROOM: u64 = 16;
 
 /// The limit is too low to run with.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the process may open {0} files, and needs at least {LEAST} (`ulimit -n`, LimitNOFILE= of systemd, the container runtime's limit): raise it"
+    "the process may open {0} files, and needs at least {MIN_LIMIT} (`ulimit -n`, LimitNOFILE= of systemd, the container runtime's limit): raise it"
 )]
 pub struct TooFewDescriptors(u64);
 
 /// Who may have how many descriptors. Together they stay below the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shares {
+pub struct FdBudget {
     /// All of the process.
     pub limit: u64,
     /// Files that the storage engine keeps open, for each of two stores: a received snapshot is one beside that in use.
@@ -49,42 +49,42 @@ pub struct Shares {
     pub relay: usize,
 }
 
-impl Shares {
-    fn of(limit: u64) -> Shares {
-        let store = (limit / 8).min(STORE_MOST);
-        let files = (limit / 6).min(FILES_MOST);
+impl FdBudget {
+    fn for_limit(limit: u64) -> FdBudget {
+        let store = (limit / 8).min(MAX_STORE);
+        let files = (limit / 6).min(MAX_FILES);
         // Each port holds one connection more while it makes room for it.
-        let connections = limit.saturating_sub(2 * store + files + SHORT + OTHERS + 1);
-        let other = (connections / 12).clamp(1, OTHER_MOST);
-        let data = connections.saturating_sub(OTHERS * other).clamp(1, DATA_MOST);
+        let connections = limit.saturating_sub(2 * store + files + HEADROOM + OTHER_PORTS + 1);
+        let other = (connections / 12).clamp(1, MAX_OTHER);
+        let data = connections.saturating_sub(OTHER_PORTS * other).clamp(1, MAX_DATA);
         let count = |share: u64| usize::try_from(share).unwrap_or(usize::MAX);
-        Shares {
+        FdBudget {
             limit,
             store: count(store),
             data: count(data),
             other: count(other),
-            relay: count(connections.saturating_sub(OTHERS * other + data).clamp(files / 4, RELAY_MOST)),
+            relay: count(connections.saturating_sub(OTHER_PORTS * other + data).clamp(files / 4, MAX_RELAY)),
         }
     }
 
     /// As the limit is now.
-    pub fn now() -> Shares {
-        Shares::of(soft())
+    pub fn current() -> FdBudget {
+        FdBudget::for_limit(soft_limit())
     }
 }
 
-fn soft() -> u64 {
+fn soft_limit() -> u64 {
     // None is a limit too: that there is none.
-    getrlimit(Resource::Nofile).current.unwrap_or(ENOUGH)
+    getrlimit(Resource::Nofile).current.unwrap_or(MAX_LIMIT)
 }
 
 /// Raises the soft limit as far as it is useful and allowed, and shares it out.
 ///
 /// # Errors
 /// When even the hard limit is too low.
-pub fn raise() -> Result<Shares, TooFewDescriptors> {
+pub fn raise_limit() -> Result<FdBudget, TooFewDescriptors> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = maximum.map_or(ENOUGH, |maximum| maximum.min(ENOUGH));
+    let wanted = maximum.map_or(MAX_LIMIT, |maximum| maximum.min(MAX_LIMIT));
     if let Some(current) = current.filter(|current| *current < wanted) {
         let raised = Rlimit {
             current: Some(wanted),
@@ -94,34 +94,34 @@ pub fn raise() -> Result<Shares, TooFewDescriptors> {
             tracing::warn!(%error, current, wanted, "the limit of open files could not be raised");
         }
     }
-    let shares = Shares::now();
-    if shares.limit < LEAST {
-        return Err(TooFewDescriptors(shares.limit));
+    let budget = FdBudget::current();
+    if budget.limit < MIN_LIMIT {
+        return Err(TooFewDescriptors(budget.limit));
     }
-    let Shares {
+    let FdBudget {
         limit,
         store,
         data,
         other,
         relay,
-    } = shares;
+    } = budget;
     tracing::info!(limit, store, data, other, relay, "file descriptors are shared out");
-    Ok(shares)
+    Ok(budget)
 }
 
 /// Whether an error says that the process, or the system, has no descriptor left. It passes, as a full disk does.
-pub fn ran_out(error: &io::Error) -> bool {
+pub fn is_exhausted(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let codes = [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
     error.raw_os_error().is_some_and(|code| codes.contains(&code))
 }
 
 /// Whether files can hardly be opened at this moment. The system gives the lowest number that is free: one look tells.
-pub fn short() -> bool {
+pub fn is_near_limit() -> bool {
     use std::os::fd::AsFd;
     match io::stderr().as_fd().try_clone_to_owned() {
-        Ok(lowest) => u64::try_from(lowest.as_raw_fd()).is_ok_and(|lowest| lowest + SHORT >= soft()),
-        Err(error) => ran_out(&error),
+        Ok(lowest) => u64::try_from(lowest.as_raw_fd()).is_ok_and(|lowest| lowest + HEADROOM >= soft_limit()),
+        Err(error) => is_exhausted(&error),
     }
 }
 
@@ -130,24 +130,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shares_stay_below_every_limit_that_is_enough() {
-        for limit in (LEAST..20_000).chain([65_536, 1 << 20, 1 << 30]) {
-            let shares = Shares::of(limit);
-            let connections = shares.data as u64 + OTHERS * shares.other as u64 + OTHERS + 1;
-            let used = connections + 2 * shares.store as u64 + (limit / 6).min(FILES_MOST);
-            assert!(used <= limit, "{shares:?}");
-            assert!(shares.data >= 100 && shares.other >= 20 && shares.store >= 64, "{shares:?}");
+    fn budget_fits_every_supported_limit() {
+        for limit in (MIN_LIMIT..20_000).chain([65_536, 1 << 20, 1 << 30]) {
+            let budget = FdBudget::for_limit(limit);
+            let connections = budget.data as u64 + OTHER_PORTS * budget.other as u64 + OTHER_PORTS + 1;
+            let used = connections + 2 * budget.store as u64 + (limit / 6).min(MAX_FILES);
+            assert!(used <= limit, "{budget:?}");
+            assert!(budget.data >= 100 && budget.other >= 20 && budget.store >= 64, "{budget:?}");
         }
-        let large = Shares::of(ENOUGH);
+        let large = FdBudget::for_limit(MAX_LIMIT);
         assert_eq!((large.store, large.data, large.other), (900, 8_192, 256), "docs/operations.md");
-        let small = Shares::of(1_024);
+        let small = FdBudget::for_limit(1_024);
         assert_eq!((small.store, small.data, small.other), (128, 336, 48), "docs/operations.md");
     }
 
     #[test]
-    fn too_many_open_files_is_told_from_other_errors() {
-        assert!(ran_out(&io::Error::from_raw_os_error(24)) && ran_out(&io::Error::from_raw_os_error(23)));
-        assert!(!ran_out(&io::Error::from_raw_os_error(5)) && !ran_out(&io::ErrorKind::StorageFull.into()));
-        assert!(!short(), "a test process has files to spare");
+    fn exhaustion_is_distinguished_from_other_errors() {
+        assert!(is_exhausted(&io::Error::from_raw_os_error(24)) && is_exhausted(&io::Error::from_raw_os_error(23)));
+        assert!(!is_exhausted(&io::Error::from_raw_os_error(5)) && !is_exhausted(&io::ErrorKind::StorageFull.into()));
+        assert!(!is_near_limit(), "a test process has files to spare");
     }
 }

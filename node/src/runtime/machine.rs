@@ -25,7 +25,7 @@ where
 ///
 /// # Errors
 /// When it panicked, or the runtime is closing down.
-pub(crate) async fn at_home<F>(future: F) -> io::Result<F::Output>
+pub(crate) async fn run_on_raft<F>(future: F) -> io::Result<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

@@ -18,28 +18,28 @@ use openraft::{
 use tokio::task::JoinHandle;
 
 tokio::task_local! {
-    static PROCESS: Arc<Process>;
+    static PROCESS: Arc<SimProcess>;
 }
 
 /// One life of one member.
-pub(crate) struct Process {
+pub(crate) struct SimProcess {
     paused: AtomicBool,
-    waiting: Mutex<Vec<Waker>>,
+    wakers: Mutex<Vec<Waker>>,
     /// Milliseconds between its clock and the true time.
-    ahead_ms: AtomicI64,
+    offset_ms: AtomicI64,
     /// The true time, for all processes.
     now_ms: Arc<AtomicU64>,
-    seeds: AtomicU64,
+    next_seed: AtomicU64,
 }
 
-impl Process {
-    pub(crate) fn new(now_ms: Arc<AtomicU64>, ahead_ms: i64, seed: u64) -> Arc<Self> {
-        Arc::new(Process {
+impl SimProcess {
+    pub(crate) fn new(now_ms: Arc<AtomicU64>, offset_ms: i64, seed: u64) -> Arc<Self> {
+        Arc::new(SimProcess {
             paused: AtomicBool::new(false),
-            waiting: Mutex::default(),
-            ahead_ms: AtomicI64::new(ahead_ms),
+            wakers: Mutex::default(),
+            offset_ms: AtomicI64::new(offset_ms),
             now_ms,
-            seeds: AtomicU64::new(seed),
+            next_seed: AtomicU64::new(seed),
         })
     }
 
@@ -50,7 +50,7 @@ impl Process {
 
     pub(crate) fn resume(&self) {
         self.paused.store(false, Ordering::Relaxed);
-        for waker in self.waiting.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for waker in self.wakers.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             waker.wake();
         }
     }
@@ -60,41 +60,41 @@ impl Process {
     }
 
     /// Sets its clock wrong.
-    pub(crate) fn set_ahead(&self, ahead_ms: i64) {
-        self.ahead_ms.store(ahead_ms, Ordering::Relaxed);
+    pub(crate) fn set_clock_offset(&self, offset_ms: i64) {
+        self.offset_ms.store(offset_ms, Ordering::Relaxed);
     }
 
     fn seed(&self) -> u64 {
-        self.seeds.fetch_add(0x9E37_79B9_7F4A_7C15, Ordering::Relaxed)
+        self.next_seed.fetch_add(0x9E37_79B9_7F4A_7C15, Ordering::Relaxed)
     }
 }
 
 /// Runs a future as part of a process.
-pub(crate) fn within<F: Future>(process: Arc<Process>, future: F) -> impl Future<Output = F::Output> {
+pub(crate) fn run_in<F: Future>(process: Arc<SimProcess>, future: F) -> impl Future<Output = F::Output> {
     let seed = process.seed();
-    let part = Part {
+    let pausable = Pausable {
         process: Arc::clone(&process),
         future: Box::pin(future),
     };
-    PROCESS.scope(process, seeded(seed, part))
+    PROCESS.scope(process, seeded(seed, pausable))
 }
 
 fn seeded<F: Future>(seed: u64, future: F) -> TaskLocalFuture<Cell<u64>, F> {
     DeterministicRng::<TokioRuntime>::scope(seed, future)
 }
 
-struct Part<F> {
-    process: Arc<Process>,
+struct Pausable<F> {
+    process: Arc<SimProcess>,
     future: Pin<Box<F>>,
 }
 
-impl<F: Future> Future for Part<F> {
+impl<F: Future> Future for Pausable<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         if self.process.is_paused() {
             self.process
-                .waiting
+                .wakers
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .push(context.waker().clone());
@@ -110,12 +110,12 @@ where
     F::Output: Send + 'static,
 {
     match PROCESS.try_with(Arc::clone) {
-        Ok(process) => tokio::spawn(within(process, future)),
+        Ok(process) => tokio::spawn(run_in(process, future)),
         Err(_) => tokio::spawn(future),
     }
 }
 
-pub(crate) async fn at_home<F: Future>(future: F) -> io::Result<F::Output> {
+pub(crate) async fn run_on_raft<F: Future>(future: F) -> io::Result<F::Output> {
     Ok(future.await)
 }
 
@@ -129,9 +129,9 @@ pub(crate) fn thread(_name: &str, future: impl Future<Output = ()> + Send + 'sta
 }
 
 pub(crate) fn wall_ms() -> u64 {
-    let read = |process: &Arc<Process>| {
+    let read = |process: &Arc<SimProcess>| {
         let now = process.now_ms.load(Ordering::Relaxed);
-        now.saturating_add_signed(process.ahead_ms.load(Ordering::Relaxed))
+        now.saturating_add_signed(process.offset_ms.load(Ordering::Relaxed))
     };
     PROCESS.with(read)
 }

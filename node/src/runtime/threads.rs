@@ -30,20 +30,20 @@ const MEMBER_WORKERS: usize = 1;
 
 /// Raft's threads for calls that block: one log read and one snapshot step for each of at most seven members, a scrub, and bodies that are packed.
 /// DNS lookups take 48 at most (`peer::tls_dialer`). Those of tenants are bounded by their lanes (`app::blocking`).
-const RAFT_BLOCKING: usize = 64;
+const RAFT_BLOCKING_THREADS: usize = 64;
 
 /// A disk that hangs must not keep a failed member from ending.
-const PATIENCE: Duration = Duration::from_millis(200);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(200);
 
 thread_local! {
     /// Where Raft's tasks run, on a thread that is none of Raft's.
-    static HOME: RefCell<Option<Handle>> = const { RefCell::new(None) };
+    static RAFT_HANDLE: RefCell<Option<Handle>> = const { RefCell::new(None) };
 }
 
 /// Where Raft's tasks run, unless that is here.
 #[cfg_attr(all(test, tokio_unstable), allow(dead_code))]
-pub(super) fn home() -> Option<Handle> {
-    HOME.try_with(|home| home.borrow().clone()).ok().flatten()
+pub(super) fn raft_handle() -> Option<Handle> {
+    RAFT_HANDLE.try_with(|raft_handle| raft_handle.borrow().clone()).ok().flatten()
 }
 
 /// The threads of a process.
@@ -60,15 +60,18 @@ impl Runtimes {
     /// When the system gives no threads.
     pub fn start() -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
-        let raft = named("raft", builder.worker_threads(RAFT_WORKERS).max_blocking_threads(RAFT_BLOCKING))?;
-        let home = raft.handle().clone();
-        let away = |name, builder: &mut Builder| {
-            let home = home.clone();
-            named(name, builder.on_thread_start(move || HOME.set(Some(home.clone()))))
+        let raft = build_named(
+            "raft",
+            builder.worker_threads(RAFT_WORKERS).max_blocking_threads(RAFT_BLOCKING_THREADS),
+        )?;
+        let handle = raft.handle().clone();
+        let build = |name, builder: &mut Builder| {
+            let handle = handle.clone();
+            build_named(name, builder.on_thread_start(move || RAFT_HANDLE.set(Some(handle.clone()))))
         };
         // As many as there are processors: tokio's own choice.
-        let tenants = away("tenants", &mut Builder::new_multi_thread())?;
-        let member = away("member", Builder::new_multi_thread().worker_threads(MEMBER_WORKERS))?;
+        let tenants = build("tenants", &mut Builder::new_multi_thread())?;
+        let member = build("member", Builder::new_multi_thread().worker_threads(MEMBER_WORKERS))?;
         Ok(Runtimes { raft, tenants, member })
     }
 
@@ -78,23 +81,23 @@ impl Runtimes {
     }
 
     /// Runs the process's life on this thread.
-    pub fn block_on<F: Future>(&self, life: F) -> F::Output {
-        HOME.set(Some(self.raft.handle().clone()));
-        let lived = self.member.block_on(life);
-        HOME.set(None);
-        lived
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        RAFT_HANDLE.set(Some(self.raft.handle().clone()));
+        let output = self.member.block_on(future);
+        RAFT_HANDLE.set(None);
+        output
     }
 
     /// Ends them, without waiting for what blocks.
-    pub fn end(self) {
-        self.tenants.shutdown_timeout(PATIENCE);
-        self.member.shutdown_timeout(PATIENCE);
-        self.raft.shutdown_timeout(PATIENCE);
+    pub fn shutdown(self) {
+        self.tenants.shutdown_timeout(SHUTDOWN_TIMEOUT);
+        self.member.shutdown_timeout(SHUTDOWN_TIMEOUT);
+        self.raft.shutdown_timeout(SHUTDOWN_TIMEOUT);
     }
 }
 
 /// `raft-0`, `raft-1`, …: workers first.
-fn named(name: &'static str, builder: &mut Builder) -> io::Result<Runtime> {
+fn build_named(name: &'static str, builder: &mut Builder) -> io::Result<Runtime> {
     let next = AtomicUsize::new(0);
     builder
         .enable_all()

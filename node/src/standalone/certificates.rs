@@ -56,16 +56,16 @@ pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<(), Cer
     let keys = serde_json::to_string_pretty(&keys).expect("text serialises");
     let Pair { certificate, key } = authority.pair();
     let files = [
-        ("ca.crt", PUBLIC, certificate),
-        ("ca.key", PRIVATE, key),
-        ("tls.crt", PUBLIC, &member.certificate),
-        ("tls.key", PRIVATE, &member.key),
-        ("operator.crt", PUBLIC, &operator.certificate),
-        ("operator.key", PRIVATE, &operator.key),
-        ("jwt.pem", PRIVATE, &pem),
-        ("jwks.json", PUBLIC, &keys),
+        ("ca.crt", PUBLIC_MODE, certificate),
+        ("ca.key", PRIVATE_MODE, key),
+        ("tls.crt", PUBLIC_MODE, &member.certificate),
+        ("tls.key", PRIVATE_MODE, &member.key),
+        ("operator.crt", PUBLIC_MODE, &operator.certificate),
+        ("operator.key", PRIVATE_MODE, &operator.key),
+        ("jwt.pem", PRIVATE_MODE, &pem),
+        ("jwks.json", PUBLIC_MODE, &keys),
     ];
-    fs::create_dir_all(out).map_err(cannot_write(out))?;
+    fs::create_dir_all(out).map_err(write_error(out))?;
     // Looked at before the first is written: a directory that holds half of two sets helps no one.
     if let Some(path) = files.iter().map(|(name, ..)| out.join(name)).find(|path| path.exists()) {
         return Err(CertificatesError::Exists { path });
@@ -74,16 +74,16 @@ pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<(), Cer
         let path = out.join(name);
         let created = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
         let written = created.and_then(|mut file| file.write_all(content.as_bytes()));
-        written.map_err(cannot_write(&path))?;
+        written.map_err(write_error(&path))?;
     }
     Ok(())
 }
 
 /// Who may read a file: everyone, or its owner alone.
-const PUBLIC: u32 = 0o644;
-const PRIVATE: u32 = 0o600;
+const PUBLIC_MODE: u32 = 0o644;
+const PRIVATE_MODE: u32 = 0o600;
 
-fn cannot_write(path: &Path) -> impl FnOnce(std::io::Error) -> CertificatesError {
+fn write_error(path: &Path) -> impl FnOnce(std::io::Error) -> CertificatesError {
     let path = path.to_owned();
     move |source| CertificatesError::Write { path, source }
 }
@@ -92,16 +92,16 @@ fn cannot_write(path: &Path) -> impl FnOnce(std::io::Error) -> CertificatesError
 ///
 /// # Errors
 /// As [`write`].
-pub(crate) fn beside_data(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf, CertificatesError> {
+pub(crate) fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf, CertificatesError> {
     let directory = data_dir.join("certs");
     if directory.exists() {
         return Ok(directory);
     }
-    let unfinished = data_dir.join("certs.tmp");
-    if unfinished.exists() {
-        fs::remove_dir_all(&unfinished).map_err(cannot_write(&unfinished))?;
+    let staging = data_dir.join("certs.tmp");
+    if staging.exists() {
+        fs::remove_dir_all(&staging).map_err(write_error(&staging))?;
     }
-    write(&unfinished, cluster, &["localhost".to_owned(), "127.0.0.1".to_owned()])?;
-    fs::rename(&unfinished, &directory).map_err(cannot_write(&directory))?;
+    write(&staging, cluster, &["localhost".to_owned(), "127.0.0.1".to_owned()])?;
+    fs::rename(&staging, &directory).map_err(write_error(&directory))?;
     Ok(directory)
 }

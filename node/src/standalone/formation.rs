@@ -8,33 +8,33 @@ use tokio::time::Instant;
 use crate::{config::Peer, peer::Transport, raft::Group};
 
 /// How long one member may take to answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two rounds of asking: the others may be started by hand, minutes later.
-const PAUSE: Duration = Duration::from_millis(250);
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What one round of asking found.
-enum Found {
+enum ProbeResult {
     /// All of them, blank.
-    All(Vec<MemberAddress>),
+    AllBlank(Vec<MemberAddress>),
     /// One has not answered yet.
-    Missing(String),
+    Unreachable(String),
     /// One is part of a group: this blank directory is no place to form another one.
     Formed(String),
 }
 
 /// Resolves when the group is formed, or when this member must not form it (which it logs).
-pub async fn form(group: &Group, transport: &Transport, itself: &MemberAddress, members: &[Peer]) {
-    let mut told = None;
+pub async fn form(group: &Group, transport: &Transport, local: &MemberAddress, members: &[Peer]) {
+    let mut last_logged = None;
     loop {
-        match ask(transport, itself, members).await {
-            Found::All(voters) => match group.initialize(voters).await {
+        match probe(transport, local, members).await {
+            ProbeResult::AllBlank(voters) => match group.initialize(voters).await {
                 Ok(()) => {
                     tracing::info!(members = members.len(), "the group is formed");
                     return;
                 }
                 Err(error) => tracing::warn!(%error, "the group could not be formed; trying again"),
             },
-            Found::Formed(name) => {
+            ProbeResult::Formed(name) => {
                 tracing::error!(
                     name,
                     "a listed member already belongs to a group, and this one's data directory is empty: not forming another group; \
@@ -42,40 +42,40 @@ pub async fn form(group: &Group, transport: &Transport, itself: &MemberAddress, 
                 );
                 return;
             }
-            Found::Missing(name) => {
-                if told.as_ref() != Some(&name) {
+            ProbeResult::Unreachable(name) => {
+                if last_logged.as_ref() != Some(&name) {
                     tracing::info!(name, "waiting for a listed member to answer");
                 }
-                told = Some(name);
+                last_logged = Some(name);
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 
-async fn ask(transport: &Transport, itself: &MemberAddress, members: &[Peer]) -> Found {
+async fn probe(transport: &Transport, local: &MemberAddress, members: &[Peer]) -> ProbeResult {
     let mut voters = Vec::with_capacity(members.len());
     for Peer { name, peer } in members {
-        if *name == itself.name {
+        if *name == local.name {
             voters.push(MemberAddress {
                 peer: peer.clone(),
-                ..itself.clone()
+                ..local.clone()
             });
             continue;
         }
-        match transport.identify(peer, Instant::now() + PATIENCE).await {
-            Ok(found) if !found.blank => return Found::Formed(name.clone()),
-            Ok(found) => voters.push(MemberAddress {
-                id: found.id,
+        match transport.identify(peer, Instant::now() + PROBE_TIMEOUT).await {
+            Ok(identity) if !identity.blank => return ProbeResult::Formed(name.clone()),
+            Ok(identity) => voters.push(MemberAddress {
+                id: identity.id,
                 name: name.clone(),
                 peer: peer.clone(),
                 voter: true,
             }),
             Err(error) => {
                 tracing::debug!(name, %error, "a listed member does not answer");
-                return Found::Missing(name.clone());
+                return ProbeResult::Unreachable(name.clone());
             }
         }
     }
-    Found::All(voters)
+    ProbeResult::AllBlank(voters)
 }

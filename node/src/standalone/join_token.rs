@@ -27,15 +27,15 @@ pub enum JoinTokenError {
 ///
 /// # Errors
 /// [`JoinTokenError`].
-pub fn make(signing_key: &Path, cluster: ClusterId, valid_for: Duration) -> Result<String, JoinTokenError> {
+pub fn issue(signing_key: &Path, cluster: ClusterId, valid_for: Duration) -> Result<String, JoinTokenError> {
     let signer = signing::read(signing_key)?;
-    let mut number = [0; 8];
-    SystemRandom::new().fill(&mut number).map_err(|_| JoinTokenError::NoRandomness)?;
+    let mut id = [0; 8];
+    SystemRandom::new().fill(&mut id).map_err(|_| JoinTokenError::NoRandomness)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     Ok(signer.sign(&JoinClaims {
         iss: cluster.to_string(),
         aud: JOIN_AUDIENCE.to_owned(),
-        jti: u64::from_be_bytes(number),
+        jti: u64::from_be_bytes(id),
         iat: now,
         exp: now.saturating_add(valid_for.as_secs()),
     }))

@@ -11,14 +11,14 @@ use std::{
 use kvfleet_api::{tenant::TenantStatus, token::Claims};
 use kvfleet_identity::{ClusterId, Signer};
 
-use super::tenants::Wanted;
+use super::tenants::TenantSpec;
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Level, Response, Views, first_limits},
+    state::{Command, Level, Response, Views, first_level_limits},
 };
 
 /// How long one attempt may take; a group without a leader is asked again.
-const ATTEMPT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a tenant is not in force.
 #[derive(Debug, thiserror::Error)]
@@ -54,19 +54,19 @@ pub enum ProvisionError {
 }
 
 /// Proposes this tenant until the group has answered; a configuration that is in force already changes nothing. A group may be held below the
-/// feature level that knows all limits: until it rises those are left at their defaults, see [`put_all`].
+/// feature level that knows all limits: until it rises those are left at their defaults, see [`put_with_all_limits`].
 ///
 /// # Errors
 /// When the group refuses it, or this member ends.
-pub async fn put(group: &Group, wanted: &Wanted) -> Result<TenantStatus, ProvisionError> {
-    let Wanted { name, config } = wanted;
+pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, ProvisionError> {
+    let TenantSpec { name, config } = spec;
     let mut config = config.clone();
     loop {
         let command = Command::PutTenant {
             name: name.clone(),
             config: config.clone(),
         };
-        match group.propose(command, tokio::time::Instant::now() + ATTEMPT).await {
+        match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(Response::Tenant(status)) => return Ok(*status),
             Ok(other) => {
                 return Err(ProvisionError::Refused {
@@ -74,8 +74,8 @@ pub async fn put(group: &Group, wanted: &Wanted) -> Result<TenantStatus, Provisi
                     reason: format!("{other:?}"),
                 });
             }
-            Err(ProposeError::NotYetSupported { .. }) if config.limits != first_limits(&config.limits) => {
-                config.limits = first_limits(&config.limits);
+            Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {
+                config.limits = first_level_limits(&config.limits);
             }
             // Repeating is safe: the same configuration a second time is no change. `propose` itself has waited for a leader.
             Err(error @ (ProposeError::NoLeader { .. } | ProposeError::Deadline { .. })) => {
@@ -97,15 +97,15 @@ pub async fn put(group: &Group, wanted: &Wanted) -> Result<TenantStatus, Provisi
 ///
 /// # Errors
 /// As [`put`].
-pub async fn put_all(group: &Group, views: &Views, wanted: &Wanted) -> Result<(), ProvisionError> {
+pub async fn put_with_all_limits(group: &Group, views: &Views, spec: &TenantSpec) -> Result<(), ProvisionError> {
     let mut applied = views.subscribe();
-    while views.peek().level() < Level::CONTRACT {
+    while views.peek().level() < Level::FULL_API {
         // The state machine is gone, and with it the member.
         if applied.changed().await.is_err() {
             return Ok(());
         }
     }
-    put(group, wanted).await.map(drop)
+    put(group, spec).await.map(drop)
 }
 
 /// The token of a tenant in force, for reading and writing.

@@ -47,16 +47,16 @@ pub enum TenantsFileError {
 
 /// One tenant of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct TenantSpec {
     /// The name in URLs.
     pub name: String,
     /// What to put in force.
     pub config: TenantConfig,
 }
 
-impl Wanted {
+impl TenantSpec {
     /// A tenant of this name with the defaults of the REST contract.
-    pub fn with_defaults(name: &str) -> Wanted {
+    pub fn with_defaults(name: &str) -> TenantSpec {
         let config = TenantConfig {
             uid: UID.to_owned(),
             owner: format!("{UID}/{name}"),
@@ -66,7 +66,7 @@ impl Wanted {
             previous_credential_issued_at: None,
             limits: TenantLimits::default(),
         };
-        Wanted {
+        TenantSpec {
             name: name.to_owned(),
             config,
         }
@@ -75,13 +75,13 @@ impl Wanted {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct File {
-    tenants: Vec<Tenant>,
+struct TenantsFile {
+    tenants: Vec<TenantEntry>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Tenant {
+struct TenantEntry {
     name: String,
     #[serde(default)]
     quota: Quota,
@@ -135,7 +135,7 @@ struct Ttl {
 ///
 /// # Errors
 /// When the file cannot be read, has an unknown field, or a value that a Tenant could not have.
-pub fn read(path: &Path) -> Result<Vec<Wanted>, TenantsFileError> {
+pub fn read(path: &Path) -> Result<Vec<TenantSpec>, TenantsFileError> {
     let bytes = std::fs::read(path).map_err(|source| TenantsFileError::Unreadable {
         path: path.to_owned(),
         source,
@@ -147,25 +147,25 @@ pub fn read(path: &Path) -> Result<Vec<Wanted>, TenantsFileError> {
     })
 }
 
-pub(crate) fn parse(text: &str) -> Result<Vec<Wanted>, String> {
-    let file: File = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
-    let mut wanted: Vec<Wanted> = Vec::with_capacity(file.tenants.len());
+pub(crate) fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
+    let file: TenantsFile = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
+    let mut specs: Vec<TenantSpec> = Vec::with_capacity(file.tenants.len());
     for tenant in file.tenants {
         let name = tenant.name.clone();
-        if wanted.iter().any(|other| other.name == name) {
+        if specs.iter().any(|other| other.name == name) {
             return Err(format!("tenants: `{name}` is there twice: give each tenant its own name"));
         }
-        wanted.push(resolve(tenant).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
+        specs.push(resolve(tenant).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
     }
-    Ok(wanted)
+    Ok(specs)
 }
 
-fn resolve(tenant: Tenant) -> Result<Wanted, String> {
-    let Tenant { name, limits, .. } = tenant;
+fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
+    let TenantEntry { name, limits, .. } = tenant;
     if !is_dns_label(&name) {
         return Err("name: must be a DNS label: lower-case letters, digits and `-`, at most 63 characters".to_owned());
     }
-    let most = u64::MAX;
+    let unlimited = u64::MAX;
     let key_length = size(
         "limits.maxKeyLength",
         limits.max_key_length,
@@ -174,8 +174,8 @@ fn resolve(tenant: Tenant) -> Result<Wanted, String> {
         bounds::KEY_LENGTH_MAX.into(),
     )?;
     let limits = TenantLimits {
-        quota_storage: size("quota.storage", tenant.quota.storage, bounds::QUOTA_STORAGE_DEFAULT, 0, most)?,
-        quota_keys: size("quota.keys", tenant.quota.keys, bounds::QUOTA_KEYS_DEFAULT, 0, most)?,
+        quota_storage: size("quota.storage", tenant.quota.storage, bounds::QUOTA_STORAGE_DEFAULT, 0, unlimited)?,
+        quota_keys: size("quota.keys", tenant.quota.keys, bounds::QUOTA_KEYS_DEFAULT, 0, unlimited)?,
         max_key_length: u32::try_from(key_length).map_err(|_| "limits.maxKeyLength: is too large".to_owned())?,
         max_value_size: size(
             "limits.maxValueSize",
@@ -191,8 +191,8 @@ fn resolve(tenant: Tenant) -> Result<Wanted, String> {
             0,
             bounds::METADATA_SIZE_MAX,
         )?,
-        ttl_default_ms: time("ttl.default", tenant.ttl.default)?,
-        ttl_max_ms: time("ttl.max", tenant.ttl.max)?,
+        ttl_default_ms: parse_ttl("ttl.default", tenant.ttl.default)?,
+        ttl_max_ms: parse_ttl("ttl.max", tenant.ttl.max)?,
         access: tenant.access,
         max_list_length: size(
             "limits.maxListLength",
@@ -216,7 +216,7 @@ fn resolve(tenant: Tenant) -> Result<Wanted, String> {
             1,
             bounds::BATCH_OPERATIONS_MAX as u64,
         )?,
-        rate_limit: rate(tenant.rate_limit)?,
+        rate_limit: parse_rate_limit(tenant.rate_limit)?,
         eviction: tenant.eviction,
     };
     if let (Some(default), Some(max)) = (limits.ttl_default_ms, limits.ttl_max_ms)
@@ -224,40 +224,36 @@ fn resolve(tenant: Tenant) -> Result<Wanted, String> {
     {
         return Err("ttl.default: is longer than ttl.max: shorten it, or raise ttl.max".to_owned());
     }
-    let mut wanted = Wanted::with_defaults(&name);
-    wanted.config.limits = limits;
-    Ok(wanted)
+    let mut spec = TenantSpec::with_defaults(&name);
+    spec.config.limits = limits;
+    Ok(spec)
 }
 
-fn rate(given: Rate) -> Result<RateLimit, String> {
-    let requests = |field, given, default| size(field, given, default, 1, bounds::REQUESTS_MAX);
-    let requests_per_second = requests(
-        "rateLimit.requestsPerSecond",
-        given.requests_per_second,
-        bounds::REQUESTS_PER_SECOND,
-    )?;
-    let bytes_per_second = given.bytes_per_second.map(|given| {
-        let (least, most) = (bounds::BYTES_PER_SECOND_MIN, bounds::BYTES_PER_SECOND_MAX);
-        size("rateLimit.bytesPerSecond", Some(given), most, least, most)
+fn parse_rate_limit(raw: Rate) -> Result<RateLimit, String> {
+    let requests = |field, raw, default| size(field, raw, default, 1, bounds::REQUESTS_MAX);
+    let requests_per_second = requests("rateLimit.requestsPerSecond", raw.requests_per_second, bounds::REQUESTS_PER_SECOND)?;
+    let bytes_per_second = raw.bytes_per_second.map(|raw| {
+        let (min, max) = (bounds::BYTES_PER_SECOND_MIN, bounds::BYTES_PER_SECOND_MAX);
+        size("rateLimit.bytesPerSecond", Some(raw), max, min, max)
     });
     Ok(RateLimit {
         requests_per_second,
-        burst: requests("rateLimit.burst", given.burst, bounds::burst(requests_per_second))?,
+        burst: requests("rateLimit.burst", raw.burst, bounds::burst(requests_per_second))?,
         bytes_per_second: bytes_per_second.transpose()?,
     })
 }
 
-fn size(field: &str, given: Option<Scalar>, default: u64, least: u64, most: u64) -> Result<u64, String> {
-    let Some(Scalar(text)) = given else { return Ok(default) };
+fn size(field: &str, raw: Option<Scalar>, default: u64, min: u64, max: u64) -> Result<u64, String> {
+    let Some(Scalar(text)) = raw else { return Ok(default) };
     let value = quantity::parse(&text).map_err(|error| format!("{field}: {error}"))?;
-    if value < least || value > most {
-        return Err(format!("{field}: `{text}` must be between {least} and {most}"));
+    if value < min || value > max {
+        return Err(format!("{field}: `{text}` must be between {min} and {max}"));
     }
     Ok(value)
 }
 
-fn time(field: &str, given: Option<Scalar>) -> Result<Option<u64>, String> {
-    let Some(Scalar(text)) = given else { return Ok(None) };
+fn parse_ttl(field: &str, raw: Option<Scalar>) -> Result<Option<u64>, String> {
+    let Some(Scalar(text)) = raw else { return Ok(None) };
     let milliseconds = duration::milliseconds(&text).map_err(|error| format!("{field}: {error}"))?;
     if !(bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS).contains(&milliseconds) {
         return Err(format!(
@@ -272,12 +268,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_has_the_defaults_of_the_contract() {
-        let wanted = parse("tenants: [{name: acme}]").expect("a name is enough");
-        assert_eq!(wanted.len(), 1);
-        assert_eq!(wanted[0].name, "acme");
-        assert_eq!(wanted[0].config.limits, TenantLimits::default());
-        assert_eq!(wanted[0].config.limits.rate_limit, RateLimit::HIGHEST);
+    fn omitted_fields_get_defaults() {
+        let specs = parse("tenants: [{name: acme}]").expect("a name is enough");
+        assert_eq!(specs.len(), 1);
+        assert_eq!(specs[0].name, "acme");
+        assert_eq!(specs[0].config.limits, TenantLimits::default());
+        assert_eq!(specs[0].config.limits.rate_limit, RateLimit::HIGHEST);
     }
 
     #[test]
@@ -309,23 +305,23 @@ mod tests {
     }
 
     #[test]
-    fn two_seconds_of_requests_may_come_at_once_unless_it_is_said() {
+    fn burst_defaults_to_two_seconds_of_requests() {
         for (rate, burst) in [(1, 2), (1_000, 2_000), (1_000_000, 1_000_000)] {
-            let wanted = parse(&format!("tenants: [{{name: acme, rateLimit: {{requestsPerSecond: {rate}}}}}]")).expect("good");
-            assert_eq!(wanted[0].config.limits.rate_limit.burst, burst);
+            let specs = parse(&format!("tenants: [{{name: acme, rateLimit: {{requestsPerSecond: {rate}}}}}]")).expect("good");
+            assert_eq!(specs[0].config.limits.rate_limit.burst, burst);
         }
     }
 
     #[test]
-    fn a_quantity_means_what_it_means_in_a_tenant_resource() {
+    fn quantities_match_the_tenant_resource() {
         for storage in ["1G", "1e9", "'1e9'", "1000000000"] {
-            let wanted = parse(&format!("tenants: [{{name: acme, quota: {{storage: {storage}}}}}]")).expect(storage);
-            assert_eq!(wanted[0].config.limits.quota_storage, 1_000_000_000, "{storage}");
+            let specs = parse(&format!("tenants: [{{name: acme, quota: {{storage: {storage}}}}}]")).expect(storage);
+            assert_eq!(specs[0].config.limits.quota_storage, 1_000_000_000, "{storage}");
         }
     }
 
     #[test]
-    fn what_cannot_be_is_named() {
+    fn invalid_field_is_named_in_the_error() {
         let cases = [
             ("tenants: [{name: acme, qouta: {}}]", "qouta"),
             ("tenants: [{name: acme, quota: {bytes: 1}}]", "bytes"),

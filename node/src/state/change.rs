@@ -1,7 +1,7 @@
 //! What happens to records, as it is told: one event per change of a record, noted at the one place where records change.
 //!
 //! In: the events of a batch, in the order of their revisions. Out: how many of each kind there were, and the events to who keeps them
-//! ([`Keeper`]); a batch has a bounded number of rows, and so of events. Absent: keeping them (`history`), and the rows of deleted tenants,
+//! ([`ChangeSink`]); a batch has a bounded number of rows, and so of events. Absent: keeping them (`history`), and the rows of deleted tenants,
 //! which no reader can see when they go.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::codec::DecodeError;
 use super::record::Header;
 use super::record::Record;
-use super::record::ValuePlace;
+use super::record::ValueLocation;
 use super::tenants::TenantId;
 
 /// What happened to a record.
@@ -73,20 +73,20 @@ impl Change {
             return Ok(None);
         }
         let header = Header::decode(&self.header)?;
-        Ok(Some(header.with(self.value.clone())))
+        Ok(Some(header.into_record(self.value.clone())))
     }
 
     /// Where the value is that the put left as it was; none when the change has all that it is to have.
-    pub fn left_value(&self) -> Option<ValuePlace> {
+    pub fn unchanged_value(&self) -> Option<ValueLocation> {
         if self.kind != ChangeKind::Put || self.value.is_some() {
             return None;
         }
         let header = Header::decode(&self.header).ok()?;
-        header.is_apart().then_some(header.value)
+        header.is_separate().then_some(header.value)
     }
 
     /// The number of feed events: two for a put that is preceded by the `expire` of the record that it overwrote.
-    pub fn events(&self) -> usize {
+    pub fn event_count(&self) -> usize {
         1 + usize::from(self.replaces_expired)
     }
 
@@ -98,7 +98,7 @@ impl Change {
 
 /// The changes of one atomic batch, and between which revisions they lie: some revisions are of no record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changes {
+pub struct ChangeBatch {
     /// The state's revision before the batch.
     pub before: u64,
     /// The state's revision with it.
@@ -106,21 +106,21 @@ pub struct Changes {
     /// The shard's time with it, Unix milliseconds.
     pub time_ms: u64,
     /// In the order of their revisions.
-    pub list: Vec<Change>,
+    pub changes: Vec<Change>,
     /// Tenants that are no more: what is kept of them is to go.
-    pub deleted: Vec<TenantId>,
+    pub deleted_tenants: Vec<TenantId>,
 }
 
 /// Who keeps changes. It is called by the apply thread, must not fail, and blocks no longer than the store does.
-pub trait Keeper: Send {
+pub trait ChangeSink: Send {
     /// These changes are about to be written to the store: no reader may see them yet.
-    fn prepare(&mut self, changes: Changes);
+    fn prepare(&mut self, changes: ChangeBatch);
 
     /// The store has reached this revision. What was prepared beyond it has not happened.
-    fn reached(&mut self, revision: u64);
+    fn commit(&mut self, revision: u64);
 
     /// A whole other state has come, of this revision and this time: what led to it is not known.
-    fn begin(&mut self, revision: u64, time_ms: u64);
+    fn reset(&mut self, revision: u64, time_ms: u64);
 
     /// Makes durable what was reached: the store is made durable next.
     fn flush(&mut self);
@@ -144,7 +144,7 @@ impl ChangeCounts {
     }
 
     /// How many of a kind.
-    pub fn of(&self, kind: ChangeKind) -> u64 {
+    pub fn get(&self, kind: ChangeKind) -> u64 {
         self.0.get(kind as usize).copied().unwrap_or_default()
     }
 }

@@ -6,9 +6,9 @@ use std::{collections::VecDeque, sync::Arc};
 use super::digest::Digest;
 
 /// A checkpoint is taken at every index that this divides: often enough to find damage soon, and seldom enough to cost nothing.
-pub(super) const CHECKPOINT_ENTRIES: u64 = 4096;
+pub(super) const CHECKPOINT_INTERVAL: u64 = 4096;
 /// Members are at different places in the log when they compare: this many are kept, which is a few seconds of the fastest load.
-const CHECKPOINTS_KEPT: usize = 16;
+const MAX_CHECKPOINTS: usize = 16;
 
 /// The state after one entry, as a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,11 +27,11 @@ pub(super) struct Checkpoints(Arc<VecDeque<Checkpoint>>);
 
 impl Checkpoints {
     pub(super) fn push(&mut self, checkpoint: Checkpoint) {
-        let kept = Arc::make_mut(&mut self.0);
-        if kept.len() == CHECKPOINTS_KEPT {
-            kept.pop_front();
+        let recent = Arc::make_mut(&mut self.0);
+        if recent.len() == MAX_CHECKPOINTS {
+            recent.pop_front();
         }
-        kept.push_back(checkpoint);
+        recent.push_back(checkpoint);
     }
 
     pub(super) fn to_vec(&self) -> Vec<Checkpoint> {

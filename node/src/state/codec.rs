@@ -23,27 +23,27 @@ pub enum DecodeError {
     },
     /// More bytes than there is something to read in.
     #[error("{count} bytes are left over")]
-    LeftOver {
+    TrailingBytes {
         /// How many.
         count: usize,
     },
     /// A value that no version has written.
     #[error("`{field}` has no meaning {value}")]
-    Unknown {
+    InvalidValue {
         /// The field.
         field: &'static str,
         /// What was found.
         value: u64,
     },
     /// Another format than the one that is expected here.
-    #[error("{what} of format {found}, and this program reads {known}: start the kvnode that wrote it")]
-    OtherFormat {
+    #[error("{what} of format {found}, and this program reads {supported}: start the kvnode that wrote it")]
+    UnsupportedFormat {
         /// What was read.
         what: &'static str,
         /// What was found.
         found: u8,
         /// What this program reads.
-        known: u8,
+        supported: u8,
     },
     /// A choice of which this program knows none that is there. To pass over it would be to do something else than what others do.
     #[error("a {what} of a newer program: upgrade this member")]
@@ -62,7 +62,7 @@ pub enum DecodeError {
     Damaged(#[from] prost::DecodeError),
     /// A text that is not UTF-8.
     #[error("`{field}` is not utf-8")]
-    NotText {
+    InvalidUtf8 {
         /// The field.
         field: &'static str,
     },

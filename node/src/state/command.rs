@@ -7,20 +7,20 @@ use bytes::Bytes;
 use kvfleet_api::{admin::Settings, tenant::TenantConfig};
 
 use super::{
+    batch::Batch,
     codec::{
         DecodeError, fields,
         numbered::{choice, message},
     },
-    draft::Draft,
     join_tokens,
     level::Level,
-    maintain::{self, Bound},
+    maintenance::{self, WorkLimit},
     operation::Operation,
-    refusal::Stop,
+    refusal::ApplyError,
     response::Response,
     settings,
     tenants::{self, TenantId},
-    view::{ranges::Hidden, tombstones::Old},
+    view::{ranges::HiddenKeys, tombstones::OldTombstones},
     write::Write,
 };
 use crate::storage::StoreError;
@@ -29,12 +29,12 @@ use crate::storage::StoreError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
     /// Unix milliseconds; never below the stamp of an earlier entry (apply takes the later of the two).
-    pub stamp_ms: u64,
+    pub time_ms: u64,
     /// What to do.
     pub command: Command,
 }
 
-message!(Proposal { 1 = stamp_ms, 2 = command });
+message!(Proposal { 1 = time_ms, 2 = command });
 
 impl Proposal {
     /// The bytes that go into the log.
@@ -59,12 +59,12 @@ pub enum Command {
     /// Delete records that are expired at the stamp, earliest first. Proposed by the leader.
     Sweep {
         /// At most.
-        limit: Bound,
+        limit: WorkLimit,
     },
     /// Delete rows of deleted tenants, those of the oldest first. Proposed by the leader.
     Reap {
         /// At most.
-        limit: Bound,
+        limit: WorkLimit,
     },
     /// Create a tenant or replace its configuration.
     PutTenant {
@@ -103,7 +103,7 @@ pub enum Command {
     SweepTenant {
         /// Whose.
         tenant: TenantId,
-        /// Which; at most [`Bound::STEP`]'s rows.
+        /// Which; at most [`WorkLimit::STEP`]'s rows.
         keys: Vec<String>,
         /// No further one when rows of this many bytes have been read.
         bytes: u64,
@@ -152,7 +152,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
-            Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::CONTRACT,
+            Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
             Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
             Command::PutTenant { config, .. } => tenants::commands::level(&config.limits),
             Command::Sweep { .. }
@@ -200,13 +200,13 @@ impl Command {
     }
 
     /// A write of one operation.
-    pub fn one(tenant: TenantId, operation: Operation) -> Self {
-        Command::Write(Write::one(tenant, operation))
+    pub fn single(tenant: TenantId, operation: Operation) -> Self {
+        Command::Write(Write::single(tenant, operation))
     }
 
     /// Removes records that a range delete of this tenant hides.
-    pub fn reap_range(tenant: TenantId, hidden: Hidden) -> Self {
-        let Hidden { revision, keys, next } = hidden;
+    pub fn reap_range(tenant: TenantId, hidden: HiddenKeys) -> Self {
+        let HiddenKeys { revision, keys, next } = hidden;
         Command::ReapRange {
             tenant,
             revision,
@@ -216,8 +216,8 @@ impl Command {
     }
 
     /// Removes old tombstones of this tenant.
-    pub fn reap_tombstones(tenant: TenantId, old: Old) -> Self {
-        let Old { keys, until_ms, next_ms } = old;
+    pub fn reap_tombstones(tenant: TenantId, old: OldTombstones) -> Self {
+        let OldTombstones { keys, until_ms, next_ms } = old;
         Command::ReapTombstones {
             tenant,
             keys,
@@ -227,48 +227,48 @@ impl Command {
     }
 
     /// Does what it asks, at this moment. A refusal has changed nothing.
-    pub(super) fn apply(self, draft: &mut Draft, now_ms: u64) -> Result<Response, StoreError> {
-        match self.run(draft, now_ms) {
+    pub(super) fn apply(self, batch: &mut Batch, now_ms: u64) -> Result<Response, StoreError> {
+        match self.run(batch, now_ms) {
             Ok(response) => Ok(response),
-            Err(Stop::Refused(refusal)) => Ok(Response::Refused(refusal)),
-            Err(Stop::Store(error)) => Err(error),
+            Err(ApplyError::Refused(refusal)) => Ok(Response::Refused(refusal)),
+            Err(ApplyError::Store(error)) => Err(error),
         }
     }
 
-    fn run(self, draft: &mut Draft, now_ms: u64) -> Result<Response, Stop> {
+    fn run(self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
         Ok(match self {
-            Command::Write(write) => write.apply(draft, now_ms)?,
-            Command::Sweep { limit } => maintain::expiry::sweep(draft, now_ms, limit)?,
-            Command::SweepTenant { tenant, keys, bytes } => maintain::expiry::sweep_tenant(draft, now_ms, tenant, keys, bytes)?,
-            Command::Reap { limit } => maintain::reap::reap(draft, limit)?,
-            Command::PutTenant { name, config } => tenants::commands::put(draft, now_ms, name, config)?,
-            Command::ReleaseTenant { name, uid } => tenants::commands::release(draft, &name, &uid)?,
-            Command::DeleteTenant { name, uid } => tenants::commands::delete(draft, &name, &uid)?,
-            Command::PutSettings(settings) => settings::put(draft, settings)?,
+            Command::Write(write) => write.apply(batch, now_ms)?,
+            Command::Sweep { limit } => maintenance::expiry::sweep(batch, now_ms, limit)?,
+            Command::SweepTenant { tenant, keys, bytes } => maintenance::expiry::sweep_tenant(batch, now_ms, tenant, keys, bytes)?,
+            Command::Reap { limit } => maintenance::reap::reap(batch, limit)?,
+            Command::PutTenant { name, config } => tenants::commands::put(batch, now_ms, name, config)?,
+            Command::ReleaseTenant { name, uid } => tenants::commands::release(batch, &name, &uid)?,
+            Command::DeleteTenant { name, uid } => tenants::commands::delete(batch, &name, &uid)?,
+            Command::PutSettings(settings) => settings::put(batch, settings)?,
             Command::SpendToken {
                 token,
                 member,
                 expires_at_ms,
-            } => join_tokens::spend(draft, now_ms, token, member, expires_at_ms),
-            Command::RaiseLevel { level } => maintain::level::raise(draft, level)?,
-            Command::DeleteRange { tenant, prefix } => maintain::range::delete(draft, now_ms, tenant, prefix)?,
+            } => join_tokens::spend(batch, now_ms, token, member, expires_at_ms),
+            Command::RaiseLevel { level } => maintenance::level::raise(batch, level)?,
+            Command::DeleteRange { tenant, prefix } => maintenance::range::delete(batch, now_ms, tenant, prefix)?,
             Command::ReapRange {
                 tenant,
                 revision,
                 keys,
                 next,
-            } => maintain::range::reap(draft, tenant, revision, keys, next)?,
+            } => maintenance::range::reap(batch, tenant, revision, keys, next)?,
             Command::ReapTombstones {
                 tenant,
                 keys,
                 until_ms,
                 next_ms,
-            } => maintain::tombstones::reap(draft, tenant, keys, until_ms, next_ms)?,
+            } => maintenance::tombstones::reap(batch, tenant, keys, until_ms, next_ms)?,
             Command::Converted(command) => {
-                draft.count_all_expired()?;
+                batch.count_all_expired()?;
                 match *command {
-                    Command::Reap { limit } => maintain::reap::reap_converted(draft, limit.rows)?,
-                    other => other.run(draft, now_ms)?,
+                    Command::Reap { limit } => maintenance::reap::reap_legacy(batch, limit.rows)?,
+                    other => other.run(batch, now_ms)?,
                 }
             }
         })
@@ -276,7 +276,7 @@ impl Command {
 
     /// The operation of a write of one.
     #[cfg(test)]
-    pub(crate) fn operation(&self) -> Option<&Operation> {
+    pub(crate) fn single_operation(&self) -> Option<&Operation> {
         match self {
             Command::Write(write) => write.operations.first().filter(|_| write.operations.len() == 1),
             _ => None,

@@ -14,7 +14,7 @@ use super::codec::{DecodeError, fields};
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
 /// What the digest covers. Everything else follows from these rows, or stands in every checkpoint by itself.
-const COVERED: [Keyspace; 4] = [Keyspace::Tenants, Keyspace::Records, Keyspace::Requests, Keyspace::Tombstones];
+const COVERED_KEYSPACES: [Keyspace; 4] = [Keyspace::Tenants, Keyspace::Records, Keyspace::Requests, Keyspace::Tombstones];
 
 /// The sum over all rows covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,14 +27,14 @@ impl Digest {
     }
 
     /// Takes a row off that was added before.
-    pub(super) fn take_off(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
+    pub(super) fn remove(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_sub(hash(keyspace, key, value));
     }
 
     /// Puts a row in the place of another.
     pub(super) fn replace(&mut self, keyspace: Keyspace, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if let Some(old) = old {
-            self.take_off(keyspace, key, old);
+            self.remove(keyspace, key, old);
         }
         if let Some(new) = new {
             self.add(keyspace, key, new);
@@ -45,9 +45,9 @@ impl Digest {
     ///
     /// # Errors
     /// Those of the store.
-    pub(super) fn of_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
+    pub(super) fn from_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
         let mut digest = Digest::default();
-        for keyspace in COVERED {
+        for keyspace in COVERED_KEYSPACES {
             for row in reader.range(keyspace, KeyRange::ALL, Direction::Ascending) {
                 let (key, value) = row?;
                 digest.add(keyspace, &key, &value);
@@ -57,7 +57,7 @@ impl Digest {
     }
 
     /// Of what is no row.
-    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         Digest(xxh3_128(bytes))
     }
 
@@ -70,7 +70,7 @@ impl Digest {
     }
 
     /// As a number, for messages between members.
-    pub fn number(self) -> u128 {
+    pub fn as_u128(self) -> u128 {
         self.0
     }
 }
@@ -84,7 +84,7 @@ impl std::fmt::Display for Digest {
 
 /// Key and value are hashed apart, so that bytes which move from the one to the other make a difference. A row that is not covered adds 0.
 fn hash(keyspace: Keyspace, key: &[u8], value: &[u8]) -> u128 {
-    if !COVERED.contains(&keyspace) {
+    if !COVERED_KEYSPACES.contains(&keyspace) {
         return 0;
     }
     xxh3_128_with_seed(value, xxh3_64_with_seed(key, keyspace.code().into()))
@@ -96,21 +96,21 @@ mod tests {
 
     /// Golden: members of two versions compare these numbers.
     #[test]
-    fn the_number_of_a_row_stays() {
+    fn row_hash_is_stable() {
         let mut digest = Digest::default();
         digest.add(Keyspace::Records, b"key", b"value");
         assert_eq!(digest.to_string(), "b0589c5a103e96efd2186b1797b9bf37");
     }
 
     #[test]
-    fn a_sum_knows_neither_order_nor_history() {
+    fn digest_is_independent_of_order_and_history() {
         let (mut one, mut other) = (Digest::default(), Digest::default());
         one.add(Keyspace::Records, b"a", b"1");
         one.add(Keyspace::Records, b"b", b"2");
         other.add(Keyspace::Records, b"b", b"0");
         other.add(Keyspace::Records, b"a", b"1");
         assert_ne!(one, other);
-        other.take_off(Keyspace::Records, b"b", b"0");
+        other.remove(Keyspace::Records, b"b", b"0");
         other.add(Keyspace::Records, b"b", b"2");
         assert_eq!(one, other);
         let mut moved = Digest::default();

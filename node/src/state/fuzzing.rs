@@ -12,13 +12,13 @@ use super::command::Proposal;
 use super::keys;
 use super::level::Level;
 use super::list;
-use super::meta::Applied;
+use super::meta::EntryId;
 use super::ranges::RangeDelete;
 use super::record::Header;
 use super::response::Response;
-use super::snapshot::{Intake, Origin};
+use super::snapshot::{Origin, SnapshotReceiver};
 use super::tenants::Tenant;
-use crate::storage::{Incoming, Keyspace, Row, StoreError};
+use crate::storage::{BulkLoader, Keyspace, Row, StoreError};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("entry", entry), ("row", row), ("row-key", row_key), ("snapshot", snapshot)];
 
@@ -30,10 +30,10 @@ fn entry(bytes: &[u8]) {
             let _ = proposal.command.level();
         }
         Ok(Proposals::Many(writes)) => {
-            assert_eq!(entry::answers(&bytes), writes.len());
-            let encoded: Vec<_> = writes.iter().map(|write| (write.stamp_ms, write.encode())).collect();
-            let again = entry::encode(encoded.iter().map(|(stamp, bytes)| (*stamp, bytes)));
-            assert_eq!(entry::decode(&again), Ok(Proposals::Many(writes)));
+            assert_eq!(entry::response_count(&bytes), writes.len());
+            let encoded: Vec<_> = writes.iter().map(|write| (write.time_ms, write.encode())).collect();
+            let reencoded = entry::encode(encoded.iter().map(|(time_ms, bytes)| (*time_ms, bytes)));
+            assert_eq!(entry::decode(&reencoded), Ok(Proposals::Many(writes)));
         }
         Err(_) => {}
     }
@@ -46,11 +46,11 @@ fn row(bytes: &[u8]) {
     message::<RangeDelete>(&bytes);
     message::<Response>(&bytes);
     message::<SettingsStatus>(&bytes);
-    message::<(Applied, Bytes)>(&bytes);
+    message::<(EntryId, Bytes)>(&bytes);
     message::<(u64, u64)>(&bytes);
     message::<(Vec<(u64, (u64, u64))>,)>(&bytes);
     let mut elements = 0_u64;
-    if list::each(&bytes, |_| elements += 1).is_ok() {
+    if list::for_each(&bytes, |_| elements += 1).is_ok() {
         assert!(elements <= bytes.len() as u64);
     }
 }
@@ -70,18 +70,22 @@ fn row_key(bytes: &[u8]) {
     if let Ok((expires, tenant, key)) = keys::parse_ttl(bytes) {
         assert_eq!(keys::ttl(expires, tenant, key), bytes);
     }
-    if let Ok((clock, tenant, list)) = keys::parse_gone_list(bytes) {
-        assert_eq!(keys::gone_list(clock, tenant, list), bytes);
+    if let Ok((clock, tenant, list)) = keys::parse_deleted_list(bytes) {
+        assert_eq!(keys::deleted_list(clock, tenant, list), bytes);
     }
-    let _ = (keys::parse_tenant(bytes), keys::parse_usage(bytes), keys::parse_place(bytes));
-    if let Some(end) = keys::after_prefix(bytes) {
+    let _ = (
+        keys::parse_tenant(bytes),
+        keys::parse_usage(bytes),
+        keys::parse_element_index(bytes),
+    );
+    if let Some(end) = keys::prefix_end(bytes) {
         assert!(end.as_slice() > bytes && !end.starts_with(bytes));
     }
 }
 
 /// Frames of a snapshot: of each its length (two bytes), its kind and its body. Length and checksum are made to fit.
 fn snapshot(mut bytes: &[u8]) {
-    let mut intake = None;
+    let mut receiver = None;
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
         let (frame, rest) = rest.split_at(usize::from(u16::from_be_bytes(*length)).min(rest.len()));
         bytes = rest;
@@ -89,27 +93,27 @@ fn snapshot(mut bytes: &[u8]) {
         let mut frame = [&[*kind], &u32::try_from(body.len()).unwrap().to_be_bytes()[..], body].concat();
         frame.extend(crc32c::crc32c(&frame).to_be_bytes());
         let frame = Bytes::from(frame);
-        let taken = match &mut intake {
+        let result = match &mut receiver {
             None => {
                 let own = Origin {
                     cluster: ClusterId::from_bytes([7; 16]),
                     shard: 3,
                 };
-                let begun = Intake::begin(&frame, own, Level::NEWEST, || Ok(Box::new(Nowhere)), Arc::new(|_| ()));
-                begun.map(|begun| intake = Some(begun))
+                let started = SnapshotReceiver::begin(&frame, own, Level::NEWEST, || Ok(Box::new(NullStore)), Arc::new(|_| ()));
+                started.map(|started| receiver = Some(started))
             }
-            Some(intake) => intake.take(&frame),
+            Some(receiver) => receiver.push_frame(&frame),
         };
-        if taken.is_err() {
+        if result.is_err() {
             return;
         }
     }
 }
 
 /// Takes rows and keeps none.
-struct Nowhere;
+struct NullStore;
 
-impl Incoming for Nowhere {
+impl BulkLoader for NullStore {
     fn write(&mut self, _: Keyspace, _: Vec<Row>) -> Result<(), StoreError> {
         Ok(())
     }

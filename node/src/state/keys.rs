@@ -98,7 +98,7 @@ pub enum TenantRow {
 }
 
 /// A key that [`parse_tenant`] and the like have read, or the damage.
-fn known<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
+fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
     parsed.ok_or_else(|| StoreError::damaged(keyspace, "unknown key"))
 }
 
@@ -120,7 +120,7 @@ pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
         }
         _ => None,
     };
-    known(Keyspace::Tenants, row)
+    or_damaged(Keyspace::Tenants, row)
 }
 
 /// `usage`: a tenant's counters.
@@ -130,7 +130,7 @@ pub fn usage(tenant: TenantId) -> Vec<u8> {
 
 /// `usage`: the reverse of [`usage`].
 pub fn parse_usage(key: &[u8]) -> Result<TenantId, StoreError> {
-    known(Keyspace::Usage, tenant_id(key))
+    or_damaged(Keyspace::Usage, tenant_id(key))
 }
 
 /// `records`: a record.
@@ -140,7 +140,7 @@ pub fn record(tenant: TenantId, key: &str) -> Vec<u8> {
 
 /// `records`: the reverse of [`record`].
 pub fn parse_record(key: &[u8]) -> Result<(TenantId, &str), StoreError> {
-    known(Keyspace::Records, tenant_and_key(key))
+    or_damaged(Keyspace::Records, tenant_and_key(key))
 }
 
 fn tenant_and_key(key: &[u8]) -> Option<(TenantId, &str)> {
@@ -157,8 +157,8 @@ pub fn records_of(tenant: TenantId, from: Vec<u8>) -> KeyRange {
 }
 
 /// `records`: a tenant's rows whose keys begin with `prefix`, from the key `from` on, which begins with it too.
-pub fn records_with(tenant: TenantId, prefix: &str, from: &str) -> KeyRange {
-    let end = after_prefix(prefix.as_bytes());
+pub fn records_with_prefix(tenant: TenantId, prefix: &str, from: &str) -> KeyRange {
+    let end = prefix_end(prefix.as_bytes());
     KeyRange {
         start: Bound::Included(record(tenant, from)),
         end: end.map_or_else(
@@ -187,33 +187,33 @@ pub fn parse_ttl(key: &[u8]) -> Result<(u64, TenantId, &str), StoreError> {
         let (tenant, key) = tenant_and_key(rest)?;
         Some((u64::from_be_bytes(*expires), tenant, key))
     });
-    known(Keyspace::Ttl, parsed)
+    or_damaged(Keyspace::Ttl, parsed)
 }
 
 /// `ttl`: where the rows begin that expire after `moment_ms`.
-pub fn ttl_end(moment_ms: u64) -> Vec<u8> {
-    moment_ms.saturating_add(1).to_be_bytes().to_vec()
+pub fn ttl_end(time_ms: u64) -> Vec<u8> {
+    time_ms.saturating_add(1).to_be_bytes().to_vec()
 }
 
 /// `ttl`: the rows from `from` on that expire at `moment_ms` or before. It ends there, and not at the next row: between the two may lie
 /// the tombstones of every record that was refreshed or deleted before it expired.
-pub fn ttl_until(from: Vec<u8>, moment_ms: u64) -> KeyRange {
+pub fn ttl_until(from: Vec<u8>, time_ms: u64) -> KeyRange {
     KeyRange {
         start: Bound::Included(from),
-        end: Bound::Excluded(ttl_end(moment_ms)),
+        end: Bound::Excluded(ttl_end(time_ms)),
     }
 }
 
-const GONE_LIST: u8 = b'd';
+const DELETED_LIST: u8 = b'd';
 const ELEMENTS: u8 = b'e';
 
 /// `elements`: those at a place of a list.
-pub fn elements(tenant: TenantId, list: u64, place: u64) -> Vec<u8> {
+pub fn elements(tenant: TenantId, list: u64, index: u64) -> Vec<u8> {
     [
         &[ELEMENTS],
         tenant.0.to_be_bytes().as_slice(),
         &list.to_be_bytes(),
-        &place.to_be_bytes(),
+        &index.to_be_bytes(),
     ]
     .concat()
 }
@@ -230,15 +230,15 @@ pub fn elements_between(tenant: TenantId, list: u64, (first, end): (u64, u64)) -
 ///
 /// # Errors
 /// As of the others that parse: [`StoreError::Damaged`].
-pub fn parse_place(key: &[u8]) -> Result<u64, StoreError> {
-    let place = key.last_chunk::<8>().filter(|_| key.first() == Some(&ELEMENTS));
-    known(Keyspace::Elements, place.map(|place| u64::from_be_bytes(*place)))
+pub fn parse_element_index(key: &[u8]) -> Result<u64, StoreError> {
+    let index = key.last_chunk::<8>().filter(|_| key.first() == Some(&ELEMENTS));
+    or_damaged(Keyspace::Elements, index.map(|index| u64::from_be_bytes(*index)))
 }
 
 /// `elements`: a list whose elements are to go. Those that went first come first: behind the row that was looked at last lie no tombstones.
-pub fn gone_list(clock_ms: u64, tenant: TenantId, list: u64) -> Vec<u8> {
+pub fn deleted_list(clock_ms: u64, tenant: TenantId, list: u64) -> Vec<u8> {
     [
-        &[GONE_LIST],
+        &[DELETED_LIST],
         clock_ms.to_be_bytes().as_slice(),
         &tenant.0.to_be_bytes(),
         &list.to_be_bytes(),
@@ -247,32 +247,32 @@ pub fn gone_list(clock_ms: u64, tenant: TenantId, list: u64) -> Vec<u8> {
 }
 
 /// `elements`: lists that went at this moment or later.
-pub fn gone_lists(from_ms: u64) -> KeyRange {
+pub fn deleted_lists(from_ms: u64) -> KeyRange {
     KeyRange {
-        start: Bound::Included([&[GONE_LIST], from_ms.to_be_bytes().as_slice()].concat()),
-        end: Bound::Excluded(vec![GONE_LIST + 1]),
+        start: Bound::Included([&[DELETED_LIST], from_ms.to_be_bytes().as_slice()].concat()),
+        end: Bound::Excluded(vec![DELETED_LIST + 1]),
     }
 }
 
-/// `elements`: the reverse of [`gone_list`].
+/// `elements`: the reverse of [`deleted_list`].
 ///
 /// # Errors
 /// As of the others that parse: [`StoreError::Damaged`].
-pub fn parse_gone_list(key: &[u8]) -> Result<(u64, TenantId, u64), StoreError> {
+pub fn parse_deleted_list(key: &[u8]) -> Result<(u64, TenantId, u64), StoreError> {
     let parsed = || {
-        let (clock, rest) = key.strip_prefix(&[GONE_LIST])?.split_first_chunk::<8>()?;
+        let (clock, rest) = key.strip_prefix(&[DELETED_LIST])?.split_first_chunk::<8>()?;
         let (tenant, list) = rest.split_first_chunk::<4>()?;
         let list = u64::from_be_bytes(list.try_into().ok()?);
         Some((u64::from_be_bytes(*clock), TenantId(u32::from_be_bytes(*tenant)), list))
     };
-    known(Keyspace::Elements, parsed())
+    or_damaged(Keyspace::Elements, parsed())
 }
 
-const REQUEST_END: u8 = b'e';
+const REQUEST_EXPIRY: u8 = b'e';
 const REQUEST: u8 = b'r';
 
 /// `requests`: the bytes of both keys of a request.
-pub const REQUEST_BYTES: u64 = (1 + 4 + 16) + (1 + 8 + 4 + 16);
+pub const REQUEST_KEY_BYTES: u64 = (1 + 4 + 16) + (1 + 8 + 4 + 16);
 
 /// `requests`: what is remembered of a request.
 pub fn request(tenant: TenantId, request: u128) -> Vec<u8> {
@@ -293,14 +293,14 @@ pub fn requests_of(tenant: TenantId, from: u128) -> KeyRange {
 /// As of the others that parse: [`StoreError::Damaged`].
 pub fn parse_request(key: &[u8]) -> Result<u128, StoreError> {
     let number = key.last_chunk::<16>().filter(|_| key.first() == Some(&REQUEST));
-    known(Keyspace::Requests, number.map(|number| u128::from_be_bytes(*number)))
+    or_damaged(Keyspace::Requests, number.map(|number| u128::from_be_bytes(*number)))
 }
 
 /// `requests`: until when a request is remembered.
-pub fn request_end(end_ms: u64, tenant: TenantId, request: u128) -> Vec<u8> {
+pub fn request_expiry(expires_ms: u64, tenant: TenantId, request: u128) -> Vec<u8> {
     [
-        &[REQUEST_END],
-        end_ms.to_be_bytes().as_slice(),
+        &[REQUEST_EXPIRY],
+        expires_ms.to_be_bytes().as_slice(),
         &tenant.0.to_be_bytes(),
         &request.to_be_bytes(),
     ]
@@ -308,38 +308,38 @@ pub fn request_end(end_ms: u64, tenant: TenantId, request: u128) -> Vec<u8> {
 }
 
 /// `requests`: those that are remembered until this moment or longer.
-pub fn request_ends(from_ms: u64) -> KeyRange {
+pub fn request_expiries(from_ms: u64) -> KeyRange {
     KeyRange {
-        start: Bound::Included([&[REQUEST_END], from_ms.to_be_bytes().as_slice()].concat()),
-        end: Bound::Excluded(vec![REQUEST_END + 1]),
+        start: Bound::Included([&[REQUEST_EXPIRY], from_ms.to_be_bytes().as_slice()].concat()),
+        end: Bound::Excluded(vec![REQUEST_EXPIRY + 1]),
     }
 }
 
-/// `requests`: the reverse of [`request_end`].
+/// `requests`: the reverse of [`request_expiry`].
 ///
 /// # Errors
 /// As of the others that parse: [`StoreError::Damaged`].
-pub fn parse_request_end(key: &[u8]) -> Result<(u64, TenantId, u128), StoreError> {
+pub fn parse_request_expiry(key: &[u8]) -> Result<(u64, TenantId, u128), StoreError> {
     let parsed = || {
-        let (end, rest) = key.strip_prefix(&[REQUEST_END])?.split_first_chunk::<8>()?;
+        let (expires, rest) = key.strip_prefix(&[REQUEST_EXPIRY])?.split_first_chunk::<8>()?;
         let (tenant, request) = rest.split_first_chunk::<4>()?;
         let request = u128::from_be_bytes(request.try_into().ok()?);
-        Some((u64::from_be_bytes(*end), TenantId(u32::from_be_bytes(*tenant)), request))
+        Some((u64::from_be_bytes(*expires), TenantId(u32::from_be_bytes(*tenant)), request))
     };
-    known(Keyspace::Requests, parsed())
+    or_damaged(Keyspace::Requests, parsed())
 }
 
 /// No key of a record is UTF-8 with this byte, and it sorts behind all that are.
-const BEHIND_RECORDS: u8 = 0xff;
+const AFTER_RECORDS: u8 = 0xff;
 
 /// Where the removal of a deleted tenant's rows stands when its records are gone: at this request.
 pub fn tombstone_at_request(tenant: TenantId, request: u128) -> Vec<u8> {
-    [&tenant.0.to_be_bytes(), [BEHIND_RECORDS].as_slice(), &request.to_be_bytes()].concat()
+    [&tenant.0.to_be_bytes(), [AFTER_RECORDS].as_slice(), &request.to_be_bytes()].concat()
 }
 
 /// The reverse of [`tombstone_at_request`]; none while it stands at a record.
 pub fn request_of_tombstone(from: &[u8]) -> Option<u128> {
-    let request = from.get(4..)?.strip_prefix(&[BEHIND_RECORDS])?;
+    let request = from.get(4..)?.strip_prefix(&[AFTER_RECORDS])?;
     Some(u128::from_be_bytes(request.try_into().ok()?))
 }
 
@@ -358,7 +358,7 @@ pub fn tombstone_by_age(tenant: TenantId, since_ms: u64, key: &str) -> Vec<u8> {
 
 /// `tombstones`: those of a tenant from this moment on, the oldest first.
 pub fn tombstones_from(tenant: TenantId, from_ms: u64) -> KeyRange {
-    let end = after_prefix(&tagged(TOMBSTONE_BY_AGE, tenant));
+    let end = prefix_end(&tagged(TOMBSTONE_BY_AGE, tenant));
     KeyRange {
         start: Bound::Included(tombstone_by_age(tenant, from_ms, "")),
         end: end.map_or(Bound::Unbounded, Bound::Excluded),
@@ -375,14 +375,14 @@ pub fn parse_tombstone_by_age(row: &[u8]) -> Result<(u64, &str), StoreError> {
         let (since, key) = rest.split_first_chunk::<8>()?;
         Some((u64::from_be_bytes(*since), std::str::from_utf8(key).ok()?))
     };
-    known(Keyspace::Tombstones, parsed())
+    or_damaged(Keyspace::Tombstones, parsed())
 }
 
 /// The first key that does not begin with `prefix`, for the end of a range; none when every later key begins with it.
-pub fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
-    let (kept, _) = prefix.split_at(last + 1);
-    let mut end = kept.to_vec();
+    let (head, _) = prefix.split_at(last + 1);
+    let mut end = head.to_vec();
     let byte = end.last_mut()?;
     *byte += 1;
     Some(end)
@@ -393,7 +393,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_come_back_and_keep_their_order() {
+    fn keys_round_trip_and_sort_correctly() {
         let (a, b) = (TenantId(7), TenantId(0x0100_0000));
         assert_eq!(parse_record(&record(a, "x/y")).unwrap(), (a, "x/y"));
         assert_eq!(parse_ttl(&ttl(9, b, "k")).unwrap(), (9, b, "k"));
@@ -403,14 +403,14 @@ mod tests {
         assert_eq!(parse_tenant(&range_delete(b, 9)).unwrap(), TenantRow::Range(b));
         assert!(matches!(parse_tenant(b"r1234"), Err(StoreError::Damaged { .. })));
         assert!(matches!(parse_tenant(b"x1234"), Err(StoreError::Damaged { .. })));
-        assert_eq!(parse_place(&elements(a, 3, 5)).unwrap(), 5);
-        assert_eq!(parse_gone_list(&gone_list(9, b, 3)).unwrap(), (9, b, 3));
-        assert!(parse_place(&gone_list(9, b, 3)).is_err() && parse_gone_list(&elements(a, 3, 5)).is_err());
-        assert!(gone_list(u64::MAX, b, u64::MAX) < elements(a, 0, 0) && elements(a, 1, u64::MAX) < elements(a, 2, 0));
+        assert_eq!(parse_element_index(&elements(a, 3, 5)).unwrap(), 5);
+        assert_eq!(parse_deleted_list(&deleted_list(9, b, 3)).unwrap(), (9, b, 3));
+        assert!(parse_element_index(&deleted_list(9, b, 3)).is_err() && parse_deleted_list(&elements(a, 3, 5)).is_err());
+        assert!(deleted_list(u64::MAX, b, u64::MAX) < elements(a, 0, 0) && elements(a, 1, u64::MAX) < elements(a, 2, 0));
         assert_eq!(parse_request(&request(a, 3)).unwrap(), 3);
-        assert_eq!(parse_request_end(&request_end(9, b, 3)).unwrap(), (9, b, 3));
-        assert!(parse_request(&request_end(9, b, 3)).is_err() && parse_request_end(&request(a, 3)).is_err());
-        assert_eq!((request(a, 0).len() + request_end(0, a, 0).len()) as u64, REQUEST_BYTES);
+        assert_eq!(parse_request_expiry(&request_expiry(9, b, 3)).unwrap(), (9, b, 3));
+        assert!(parse_request(&request_expiry(9, b, 3)).is_err() && parse_request_expiry(&request(a, 3)).is_err());
+        assert_eq!((request(a, 0).len() + request_expiry(0, a, 0).len()) as u64, REQUEST_KEY_BYTES);
         assert_eq!(request_of_tombstone(&tombstone_at_request(a, 3)), Some(3));
         assert!(request_of_tombstone(&record(a, "\u{10ffff}")).is_none() && record(a, "\u{10ffff}") < tombstone_at_request(a, 0));
         assert!(record(a, "zzz") < record(b, "a"), "a tenant is one interval");
@@ -424,10 +424,10 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_ends_where_it_should() {
-        assert_eq!(after_prefix(b"ab"), Some(b"ac".to_vec()));
-        assert_eq!(after_prefix(&[1, 0xff, 0xff]), Some(vec![2]));
-        assert_eq!(after_prefix(&[0xff, 0xff]), None);
+    fn prefix_end_is_the_first_key_after_the_prefix() {
+        assert_eq!(prefix_end(b"ab"), Some(b"ac".to_vec()));
+        assert_eq!(prefix_end(&[1, 0xff, 0xff]), Some(vec![2]));
+        assert_eq!(prefix_end(&[0xff, 0xff]), None);
         assert_eq!(tenant_end(TenantId(u32::MAX)), Bound::Unbounded);
     }
 }

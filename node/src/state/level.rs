@@ -23,9 +23,9 @@ impl Level {
     /// Of a group that was just formed.
     pub const FIRST: Level = Level(1);
     /// One entry of the log may hold many writes.
-    pub const MANY_WRITES: Level = Level(2);
+    pub const MULTI_WRITE: Level = Level(2);
     /// What the REST contract has beside putting and deleting records: counters, lists, changes of records that are there, transactions.
-    pub const CONTRACT: Level = Level(3);
+    pub const FULL_API: Level = Level(3);
     /// Members obey the shard that a token names, and forward to it: the cluster may have several shards.
     pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
     /// The newest that this program knows.
@@ -40,11 +40,11 @@ impl Level {
     ///
     /// # Errors
     /// [`StoreError::NewerLevel`] when it is above this one.
-    pub fn admits(self, found: Level) -> Result<Level, StoreError> {
+    pub fn ensure_supports(self, found: Level) -> Result<Level, StoreError> {
         if found > self {
             return Err(StoreError::NewerLevel {
                 found: found.0,
-                known: self.0,
+                supported: self.0,
             });
         }
         Ok(found)
@@ -53,18 +53,18 @@ impl Level {
 
 /// What a program, as it was started, knows of levels and asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Supported {
+pub struct LevelSupport {
     /// The newest level that it knows, or pretends to.
     pub highest: Level,
     /// Whether it asks the group not to raise its level.
-    pub holds: bool,
+    pub hold: bool,
 }
 
-impl Supported {
+impl LevelSupport {
     /// All that this program knows.
-    pub const ALL: Supported = Supported {
+    pub const ALL: LevelSupport = LevelSupport {
         highest: Level::NEWEST,
-        holds: false,
+        hold: false,
     };
 
     /// As the admin port tells it.

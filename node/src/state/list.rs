@@ -21,18 +21,18 @@ use super::codec::numbered::{message, numbers};
 use crate::storage::StoreError;
 
 /// A chunk has one element, or up to so many bytes.
-const CHUNK: usize = 1 << 10;
+const CHUNK_BYTES: usize = 1 << 10;
 /// The place of the first row: there is as much room before it as after it.
-const MIDDLE: u64 = 1 << 63;
+const START_INDEX: u64 = 1 << 63;
 /// The longest list that any tenant may have, in elements.
-pub(crate) const ELEMENTS: usize = bounds::LIST_LENGTH_MAX as usize;
+pub(crate) const MAX_ELEMENTS: usize = bounds::LIST_LENGTH_MAX as usize;
 /// The longest text of a list that is written at once: less than a command may have.
-const TEXT: u64 = 12 << 20;
+const MAX_TEXT_BYTES: u64 = 12 << 20;
 
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum End {
+pub enum ListEnd {
     /// Where the first element is.
     Head,
     /// Where the last one is.
@@ -40,7 +40,7 @@ pub enum End {
     Tail,
 }
 
-numbers!("end of a list", End { 1 = Head, 2 = Tail });
+numbers!("end of a list", ListEnd { 1 = Head, 2 = Tail });
 
 /// What a record's header has of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,20 +50,20 @@ pub struct List {
     /// What they are charged: their bytes, and an empty one as one, because it takes room too.
     pub bytes: u64,
     /// The bytes of their JSON strings.
-    text: u64,
+    text_len: u64,
     /// The last elements.
     tail: Bytes,
     /// Those before them, if they need rows.
-    rows: Option<Rows>,
+    rows: Option<RowRange>,
 }
 
-message!(List { 1 = count, 2 = bytes, 3 = text, 4 = tail, 5 = rows });
+message!(List { 1 = count, 2 = bytes, 3 = text_len, 4 = tail, 5 = rows });
 
 /// Rows of a list: one for each place from the first on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rows {
+pub struct RowRange {
     /// The revision at which the list came to have rows: no other one has it.
-    pub(super) list: u64,
+    pub(super) id: u64,
     /// The place of the first.
     pub(super) first: u64,
     /// The place behind the last.
@@ -72,22 +72,22 @@ pub struct Rows {
     sum: u128,
 }
 
-message!(Rows { 1 = list, 2 = first, 3 = end, 4 = sum });
+message!(RowRange { 1 = id, 2 = first, 3 = end, 4 = sum });
 
 impl List {
     /// How long it is as a JSON array.
-    pub(super) fn length(&self) -> u64 {
-        2 + self.text + self.count.saturating_sub(1)
+    pub(super) fn json_len(&self) -> u64 {
+        2 + self.text_len + self.count.saturating_sub(1)
     }
 
     /// Counts one more element, but not its text.
-    pub(super) fn grow(&mut self, element: &str) {
+    pub(super) fn count_element(&mut self, element: &str) {
         self.count += 1;
         self.bytes += element_charge(element);
     }
 
     /// Its rows, where it has some.
-    pub(super) fn rows(&self) -> Option<Rows> {
+    pub(super) fn rows(&self) -> Option<RowRange> {
         self.rows
     }
 
@@ -96,30 +96,30 @@ impl List {
         &self,
         rows: impl Iterator<Item = Result<(u64, Bytes), StoreError>>,
     ) -> Result<Result<Bytes, String>, StoreError> {
-        let mut json = Vec::with_capacity(usize::try_from(self.length()).unwrap_or_default());
+        let mut json = Vec::with_capacity(usize::try_from(self.json_len()).unwrap_or_default());
         json.push(b'[');
         let (mut sum, mut next) = (0_u128, self.rows.map_or(0, |rows| rows.first));
         for row in rows {
-            let (place, text) = row?;
-            if place != next {
+            let (index, text) = row?;
+            if index != next {
                 break;
             }
-            sum = sum.wrapping_add(hash(place, &text));
+            sum = sum.wrapping_add(hash(index, &text));
             next += 1;
-            put_behind(&mut json, &text);
+            append_chunk(&mut json, &text);
         }
         if let Some(rows) = self.rows
             && (next, sum) != (rows.end, rows.sum)
         {
             return Ok(Err("the elements of a list are not those that were written".to_owned()));
         }
-        put_behind(&mut json, &self.tail);
+        append_chunk(&mut json, &self.tail);
         json.push(b']');
         Ok(Ok(Bytes::from(json)))
     }
 
     /// The JSON array of a list that has no rows; of another one nothing.
-    pub(super) fn short(&self) -> Bytes {
+    pub(super) fn inline_json(&self) -> Bytes {
         match self.rows {
             None => [b"[", self.tail.as_ref(), b"]"].concat().into(),
             Some(_) => Bytes::new(),
@@ -129,13 +129,13 @@ impl List {
 
 /// How long the text of a list may be: quotes, commas and escapes come to its elements.
 pub(crate) fn text_limit(limits: &TenantLimits) -> u64 {
-    limits.max_value_size.saturating_mul(2).clamp(64 << 10, TEXT)
+    limits.max_value_size.saturating_mul(2).clamp(64 << 10, MAX_TEXT_BYTES)
 }
 
 /// What a list of this JSON array is charged; none when it is no array of strings.
 pub(super) fn charge(json: &[u8]) -> Option<u64> {
     let mut bytes = 0;
-    each(json, |element| bytes += element_charge(element)).ok()?;
+    for_each(json, |element| bytes += element_charge(element)).ok()?;
     Some(bytes)
 }
 
@@ -147,7 +147,7 @@ fn element_charge(element: &str) -> u64 {
 ///
 /// # Errors
 /// When it is no such array, or has more elements than any list may have. Some may have been handed over then.
-pub(crate) fn each(json: &[u8], take: impl FnMut(&str)) -> Result<(), serde_json::Error> {
+pub(crate) fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde_json::Error> {
     struct Strings<F>(F);
 
     impl<'de, F: FnMut(&str)> Visitor<'de> for Strings<F> {
@@ -164,8 +164,8 @@ pub(crate) fn each(json: &[u8], take: impl FnMut(&str)) -> Result<(), serde_json
             let mut count = 0;
             while let Some(Text(element)) = items.next_element()? {
                 count += 1;
-                if count > ELEMENTS {
-                    return Err(A::Error::custom(format_args!("a list has at most {ELEMENTS} elements")));
+                if count > MAX_ELEMENTS {
+                    return Err(A::Error::custom(format_args!("a list has at most {MAX_ELEMENTS} elements")));
                 }
                 (self.0)(&element);
             }
@@ -174,17 +174,17 @@ pub(crate) fn each(json: &[u8], take: impl FnMut(&str)) -> Result<(), serde_json
     }
 
     let mut deserializer = serde_json::Deserializer::from_slice(json);
-    deserializer.deserialize_seq(Strings(take))?;
+    deserializer.deserialize_seq(Strings(visit))?;
     deserializer.end()
 }
 
 /// Reads the row at a place.
-type Read<'r> = dyn FnMut(u64) -> Result<Bytes, StoreError> + 'r;
+type ReadRow<'r> = dyn FnMut(u64) -> Result<Bytes, StoreError> + 'r;
 
 /// A list that is being changed: elements are added, or they are taken off.
-pub(super) struct Edit<'r> {
+pub(super) struct ListEditor<'r> {
     list: List,
-    read: &'r mut Read<'r>,
+    read: &'r mut ReadRow<'r>,
     /// Rows as they were when they were first looked at.
     old: BTreeMap<u64, Bytes>,
     /// Rows that differ; none = it is to go.
@@ -192,23 +192,23 @@ pub(super) struct Edit<'r> {
 }
 
 /// A list that was changed, and which of its rows differ.
-pub(super) struct Edited {
+pub(super) struct ListEdit {
     pub(super) list: List,
     /// What its rows are called.
-    pub(super) name: u64,
+    pub(super) id: u64,
     pub(super) rows: BTreeMap<u64, Option<Bytes>>,
 }
 
-impl<'r> Edit<'r> {
+impl<'r> ListEditor<'r> {
     /// `revision` is that of the change: if the list comes to have rows, they are called by it.
-    pub(super) fn new(mut list: List, revision: u64, read: &'r mut Read<'r>) -> Self {
-        list.rows.get_or_insert(Rows {
-            list: revision,
-            first: MIDDLE,
-            end: MIDDLE,
+    pub(super) fn new(mut list: List, revision: u64, read: &'r mut ReadRow<'r>) -> Self {
+        list.rows.get_or_insert(RowRange {
+            id: revision,
+            first: START_INDEX,
+            end: START_INDEX,
             sum: 0,
         });
-        Edit {
+        ListEditor {
             list,
             read,
             old: BTreeMap::new(),
@@ -216,52 +216,52 @@ impl<'r> Edit<'r> {
         }
     }
 
-    pub(super) fn finish(mut self) -> Edited {
+    pub(super) fn finish(mut self) -> ListEdit {
         let mut rows = self.rows();
-        let hash_at = |place: u64, row: Option<&Bytes>| row.map_or(0, |row| hash(place, row));
-        for (place, row) in &self.new {
-            let (old, new) = (hash_at(*place, self.old.get(place)), hash_at(*place, row.as_ref()));
+        let row_hash = |index: u64, row: Option<&Bytes>| row.map_or(0, |row| hash(index, row));
+        for (index, row) in &self.new {
+            let (old, new) = (row_hash(*index, self.old.get(index)), row_hash(*index, row.as_ref()));
             rows.sum = rows.sum.wrapping_sub(old).wrapping_add(new);
         }
         self.list.rows = Some(rows).filter(|rows| rows.first < rows.end);
-        Edited {
+        ListEdit {
             list: self.list,
-            name: rows.list,
+            id: rows.id,
             rows: self.new,
         }
     }
 
     /// Adds an element.
-    pub(super) fn push(&mut self, end: End, element: &str) -> Result<(), StoreError> {
+    pub(super) fn push(&mut self, end: ListEnd, element: &str) -> Result<(), StoreError> {
         let text = Bytes::from(serde_json::Value::from(element).to_string());
-        self.list.grow(element);
-        self.list.text += text.len() as u64;
+        self.list.count_element(element);
+        self.list.text_len += text.len() as u64;
         let tail = self.list.tail.clone();
         match end {
-            End::Tail if fits(&tail, &text) => self.set_tail(joined(&tail, &text)),
-            End::Tail => {
-                self.add_row(End::Tail, tail);
+            ListEnd::Tail if fits(&tail, &text) => self.set_tail(joined(&tail, &text)),
+            ListEnd::Tail => {
+                self.add_row(ListEnd::Tail, tail);
                 self.set_tail(text);
             }
-            End::Head if self.has_rows() => {
+            ListEnd::Head if self.has_rows() => {
                 let first = self.rows().first;
                 let row = self.row(first)?;
                 if fits(&row, &text) {
                     self.new.insert(first, Some(joined(&text, &row)));
                 } else {
-                    self.add_row(End::Head, text);
+                    self.add_row(ListEnd::Head, text);
                 }
             }
-            End::Head if fits(&tail, &text) => self.set_tail(joined(&text, &tail)),
-            End::Head => self.add_row(End::Head, text),
+            ListEnd::Head if fits(&tail, &text) => self.set_tail(joined(&text, &tail)),
+            ListEnd::Head => self.add_row(ListEnd::Head, text),
         }
         Ok(())
     }
 
     /// Adds those of a JSON array, one after the other; false when it is no array of strings.
-    pub(super) fn push_all(&mut self, end: End, json: &[u8]) -> Result<bool, StoreError> {
+    pub(super) fn push_all(&mut self, end: ListEnd, json: &[u8]) -> Result<bool, StoreError> {
         let mut pushed = Ok(());
-        let parsed = each(json, |element| {
+        let parsed = for_each(json, |element| {
             if pushed.is_ok() {
                 pushed = self.push(end, element);
             }
@@ -270,10 +270,10 @@ impl<'r> Edit<'r> {
     }
 
     /// Takes an element off; none when there is none. It comes as a JSON string.
-    pub(super) fn pop(&mut self, end: End) -> Result<Option<Bytes>, StoreError> {
-        let Rows { first, end: behind, .. } = self.rows();
+    pub(super) fn pop(&mut self, end: ListEnd) -> Result<Option<Bytes>, StoreError> {
+        let RowRange { first, end: end_index, .. } = self.rows();
         let element = match end {
-            End::Head if self.has_rows() => {
+            ListEnd::Head if self.has_rows() => {
                 let (element, rest) = split_first(&self.row(first)?);
                 if rest.is_empty() {
                     self.new.insert(first, None);
@@ -283,15 +283,15 @@ impl<'r> Edit<'r> {
                 }
                 element
             }
-            End::Head => {
+            ListEnd::Head => {
                 let (element, rest) = split_first(&self.list.tail);
                 self.list.tail = rest;
                 element
             }
-            End::Tail => {
+            ListEnd::Tail => {
                 if self.list.tail.is_empty() && self.has_rows() {
-                    self.list.tail = self.row(behind - 1)?;
-                    self.new.insert(behind - 1, None);
+                    self.list.tail = self.row(end_index - 1)?;
+                    self.new.insert(end_index - 1, None);
                     self.rows_mut().end -= 1;
                 }
                 let (rest, element) = split_last(&self.list.tail);
@@ -305,67 +305,67 @@ impl<'r> Edit<'r> {
         let charge = serde_json::from_slice::<String>(&element).map_or(element.len() as u64, |text| element_charge(&text));
         self.list.count = self.list.count.saturating_sub(1);
         self.list.bytes = self.list.bytes.saturating_sub(charge);
-        self.list.text = self.list.text.saturating_sub(element.len() as u64);
+        self.list.text_len = self.list.text_len.saturating_sub(element.len() as u64);
         Ok(Some(element))
     }
 
     /// A long element is not written again with each header.
     fn set_tail(&mut self, tail: Bytes) {
-        if tail.len() > CHUNK {
-            self.add_row(End::Tail, tail);
+        if tail.len() > CHUNK_BYTES {
+            self.add_row(ListEnd::Tail, tail);
             self.list.tail = Bytes::new();
         } else {
             self.list.tail = tail;
         }
     }
 
-    fn add_row(&mut self, end: End, text: Bytes) {
+    fn add_row(&mut self, end: ListEnd, text: Bytes) {
         let rows = self.rows_mut();
-        let place = match end {
-            End::Head => {
+        let index = match end {
+            ListEnd::Head => {
                 rows.first -= 1;
                 rows.first
             }
-            End::Tail => {
+            ListEnd::Tail => {
                 rows.end += 1;
                 rows.end - 1
             }
         };
-        self.new.insert(place, Some(text));
+        self.new.insert(index, Some(text));
     }
 
-    fn row(&mut self, place: u64) -> Result<Bytes, StoreError> {
-        if let Some(Some(row)) = self.new.get(&place) {
+    fn row(&mut self, index: u64) -> Result<Bytes, StoreError> {
+        if let Some(Some(row)) = self.new.get(&index) {
             return Ok(row.clone());
         }
-        let row = (self.read)(place)?;
-        self.old.insert(place, row.clone());
+        let row = (self.read)(index)?;
+        self.old.insert(index, row.clone());
         Ok(row)
     }
 
     fn has_rows(&self) -> bool {
-        let Rows { first, end, .. } = self.rows();
+        let RowRange { first, end, .. } = self.rows();
         first < end
     }
 
-    fn rows(&self) -> Rows {
+    fn rows(&self) -> RowRange {
         self.list.rows.unwrap_or(NO_ROWS)
     }
 
-    fn rows_mut(&mut self) -> &mut Rows {
+    fn rows_mut(&mut self) -> &mut RowRange {
         self.list.rows.get_or_insert(NO_ROWS)
     }
 }
 
-const NO_ROWS: Rows = Rows {
-    list: 0,
-    first: MIDDLE,
-    end: MIDDLE,
+const NO_ROWS: RowRange = RowRange {
+    id: 0,
+    first: START_INDEX,
+    end: START_INDEX,
     sum: 0,
 };
 
 /// Writes a chunk behind the bracket or the chunk that stands there.
-fn put_behind(json: &mut Vec<u8>, chunk: &[u8]) {
+fn append_chunk(json: &mut Vec<u8>, chunk: &[u8]) {
     if json.len() > 1 && !chunk.is_empty() {
         json.push(b',');
     }
@@ -374,7 +374,7 @@ fn put_behind(json: &mut Vec<u8>, chunk: &[u8]) {
 
 /// Whether an element may stand in this chunk.
 fn fits(chunk: &Bytes, element: &Bytes) -> bool {
-    chunk.is_empty() || chunk.len() + 1 + element.len() <= CHUNK
+    chunk.is_empty() || chunk.len() + 1 + element.len() <= CHUNK_BYTES
 }
 
 fn joined(one: &Bytes, other: &Bytes) -> Bytes {
@@ -406,11 +406,11 @@ fn split_last(chunk: &Bytes) -> (Bytes, Bytes) {
 /// Where the JSON string ends that begins there.
 fn string_end(chunk: &[u8], begin: usize) -> usize {
     let mut is_escaped = false;
-    for (at, byte) in chunk.iter().enumerate().skip(begin + 1) {
+    for (index, byte) in chunk.iter().enumerate().skip(begin + 1) {
         match byte {
             _ if is_escaped => is_escaped = false,
             b'\\' => is_escaped = true,
-            b'"' => return at + 1,
+            b'"' => return index + 1,
             _ => {}
         }
     }
@@ -418,8 +418,8 @@ fn string_end(chunk: &[u8], begin: usize) -> usize {
 }
 
 /// Rows that change places are other rows.
-fn hash(place: u64, text: &[u8]) -> u128 {
-    xxh3_128_with_seed(text, place)
+fn hash(index: u64, text: &[u8]) -> u128 {
+    xxh3_128_with_seed(text, index)
 }
 
 #[cfg(test)]
@@ -428,110 +428,106 @@ mod tests {
 
     /// A list with its rows, beside a model of it.
     #[derive(Default)]
-    struct Kept {
+    struct TestList {
         list: List,
         rows: BTreeMap<(u64, u64), Bytes>,
         model: std::collections::VecDeque<String>,
         revision: u64,
-        most_touched: usize,
+        max_touched: usize,
     }
 
-    impl Kept {
-        fn edit<T>(&mut self, change: impl FnOnce(&mut Edit<'_>) -> T) -> T {
+    impl TestList {
+        fn edit<T>(&mut self, change: impl FnOnce(&mut ListEditor<'_>) -> T) -> T {
             self.revision += 1;
-            let name = self.list.rows.map_or(0, |rows| rows.list);
+            let id = self.list.rows.map_or(0, |rows| rows.id);
             let rows = &self.rows;
-            let mut read = |place: u64| Ok(rows.get(&(name, place)).expect("a row that is there").clone());
-            let mut edit = Edit::new(self.list.clone(), self.revision, &mut read);
-            let done = change(&mut edit);
-            let Edited { list, name, rows } = edit.finish();
+            let mut read = |index: u64| Ok(rows.get(&(id, index)).expect("a row that is there").clone());
+            let mut edit = ListEditor::new(self.list.clone(), self.revision, &mut read);
+            let result = change(&mut edit);
+            let ListEdit { list, id, rows } = edit.finish();
             self.list = list;
-            self.most_touched = self.most_touched.max(rows.len());
-            for (place, row) in rows {
+            self.max_touched = self.max_touched.max(rows.len());
+            for (index, row) in rows {
                 match row {
-                    Some(row) => self.rows.insert((name, place), row),
-                    None => self.rows.remove(&(name, place)),
+                    Some(row) => self.rows.insert((id, index), row),
+                    None => self.rows.remove(&(id, index)),
                 };
             }
-            done
+            result
         }
 
-        fn push(&mut self, end: End, element: &str) {
+        fn push(&mut self, end: ListEnd, element: &str) {
             self.edit(|edit| edit.push(end, element)).unwrap();
             match end {
-                End::Head => self.model.push_front(element.to_owned()),
-                End::Tail => self.model.push_back(element.to_owned()),
+                ListEnd::Head => self.model.push_front(element.to_owned()),
+                ListEnd::Tail => self.model.push_back(element.to_owned()),
             }
         }
 
-        fn pop(&mut self, end: End) {
+        fn pop(&mut self, end: ListEnd) {
             let found = self.edit(|edit| edit.pop(end)).unwrap();
-            let wanted = match end {
-                End::Head => self.model.pop_front(),
-                End::Tail => self.model.pop_back(),
+            let expected = match end {
+                ListEnd::Head => self.model.pop_front(),
+                ListEnd::Tail => self.model.pop_back(),
             };
-            assert_eq!(found.map(|text| serde_json::from_slice::<String>(&text).unwrap()), wanted);
+            assert_eq!(found.map(|text| serde_json::from_slice::<String>(&text).unwrap()), expected);
         }
 
         fn check(&self) {
-            let rows = self.rows.iter().map(|((_, place), row)| Ok((*place, row.clone())));
+            let rows = self.rows.iter().map(|((_, index), row)| Ok((*index, row.clone())));
             let json = self.list.assemble(rows).unwrap().unwrap();
             let found: std::collections::VecDeque<String> = serde_json::from_slice(&json).unwrap();
             assert_eq!(found, self.model);
-            assert_eq!(json.len() as u64, self.list.length(), "{}", String::from_utf8_lossy(&json));
+            assert_eq!(json.len() as u64, self.list.json_len(), "{}", String::from_utf8_lossy(&json));
             assert_eq!(self.list.count as usize, self.model.len());
             assert_eq!(Some(self.list.bytes), charge(&json));
             assert_eq!(self.rows.len() as u64, self.list.rows.map_or(0, |rows| rows.end - rows.first));
-            assert!(self.list.tail.len() <= CHUNK, "the header stays small");
+            assert!(self.list.tail.len() <= CHUNK_BYTES, "the header stays small");
         }
     }
 
     #[test]
-    fn a_list_is_what_was_added_and_not_taken_off() {
+    fn list_matches_model_under_random_pushes_and_pops() {
         let seed = std::env::var("KVFLEET_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
         println!("KVFLEET_SEED={seed}");
-        let mut random = fastrand::Rng::with_seed(seed);
+        let mut rng = fastrand::Rng::with_seed(seed);
         for _ in 0..5 {
-            let mut kept = Kept::default();
+            let mut fixture = TestList::default();
             // It grows, and then it shrinks until nothing is left.
             for (pushes, steps) in [(70, 300), (30, 400)] {
                 for step in 0..steps {
-                    let end = if random.bool() { End::Head } else { End::Tail };
-                    if random.u8(..100) < pushes {
-                        let length = if random.u8(..20) == 0 {
-                            random.usize(..3_000)
-                        } else {
-                            random.usize(..60)
-                        };
+                    let end = if rng.bool() { ListEnd::Head } else { ListEnd::Tail };
+                    if rng.u8(..100) < pushes {
+                        let length = if rng.u8(..20) == 0 { rng.usize(..3_000) } else { rng.usize(..60) };
                         let element: String = (0..length)
-                            .map(|_| random.choice(['a', '"', '\\', ',', '\u{1}', 'ü']).unwrap())
+                            .map(|_| rng.choice(['a', '"', '\\', ',', '\u{1}', 'ü']).unwrap())
                             .collect();
-                        kept.push(end, &element);
+                        fixture.push(end, &element);
                     } else {
-                        kept.pop(end);
+                        fixture.pop(end);
                     }
                     if step % 8 == 0 {
-                        kept.check();
+                        fixture.check();
                     }
                 }
             }
-            assert!(kept.most_touched <= 2, "{} rows", kept.most_touched);
-            while !kept.model.is_empty() {
-                kept.pop(End::Tail);
+            assert!(fixture.max_touched <= 2, "{} rows", fixture.max_touched);
+            while !fixture.model.is_empty() {
+                fixture.pop(ListEnd::Tail);
             }
-            kept.pop(End::Tail);
-            kept.pop(End::Head);
-            kept.check();
-            assert_eq!((kept.rows.len(), kept.list), (0, List::default()), "nothing is left behind");
+            fixture.pop(ListEnd::Tail);
+            fixture.pop(ListEnd::Head);
+            fixture.check();
+            assert_eq!((fixture.rows.len(), fixture.list), (0, List::default()), "nothing is left behind");
         }
     }
 
     #[test]
-    fn rows_that_are_lost_or_changed_are_noticed() {
-        let mut kept = Kept::default();
-        (0..100).for_each(|number| kept.push(End::Tail, &format!("{number:060}")));
-        let rows: Vec<_> = kept.rows.iter().map(|((_, place), row)| (*place, row.clone())).collect();
-        let assemble = |rows: &[(u64, Bytes)]| kept.list.assemble(rows.iter().cloned().map(Ok)).unwrap().is_ok();
+    fn missing_or_reordered_rows_are_detected() {
+        let mut fixture = TestList::default();
+        (0..100).for_each(|number| fixture.push(ListEnd::Tail, &format!("{number:060}")));
+        let rows: Vec<_> = fixture.rows.iter().map(|((_, index), row)| (*index, row.clone())).collect();
+        let assemble = |rows: &[(u64, Bytes)]| fixture.list.assemble(rows.iter().cloned().map(Ok)).unwrap().is_ok();
         assert!(assemble(&rows));
         assert!(!assemble(rows.get(1..).unwrap()) && !assemble(rows.get(..rows.len() - 1).unwrap()));
         let mut swapped = rows.clone();
@@ -549,6 +545,6 @@ mod tests {
             assert_eq!(charge(other), None, "{other:?}");
         }
         let long = |elements: usize| format!("[{}]", vec!["\"\""; elements].join(","));
-        assert!(charge(long(ELEMENTS).as_bytes()).is_some() && charge(long(ELEMENTS + 1).as_bytes()).is_none());
+        assert!(charge(long(MAX_ELEMENTS).as_bytes()).is_some() && charge(long(MAX_ELEMENTS + 1).as_bytes()).is_none());
     }
 }

@@ -8,18 +8,18 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 
 use super::{
-    change::{Changes, Keeper},
+    batch::Batch,
+    change::{ChangeBatch, ChangeSink},
     command::Proposal,
-    draft::Draft,
-    input::{Body, Input},
+    committed::{CommittedEntry, EntryBody},
     keys,
     level::Level,
-    meta::{self, Applied},
+    meta::{self, EntryId},
+    publisher::{Publisher, Views},
     response::Response,
     view::View,
-    views::{Publisher, Views},
 };
-use crate::storage::{Calls, Counted, FORMAT, Keyspace, NoReader, Space, Store, StoreError, Stores, Write};
+use crate::storage::{FORMAT, FsSpace, IoTracker, Keyspace, ReopeningReader, RowWrite, Store, StoreError, StoreManager, TrackedReader};
 
 /// The state machine over a store.
 pub struct Machine<S: Store> {
@@ -27,13 +27,13 @@ pub struct Machine<S: Store> {
     /// The state as it is published.
     view: View,
     publisher: Publisher,
-    calls: Arc<Calls>,
+    calls: Arc<IoTracker>,
     /// Bytes written since the last flush.
-    unflushed: u64,
+    unflushed_bytes: u64,
     failed: bool,
     /// The answers of a batch whose write failed, and what it would have applied: the rows may be on disk all the same.
-    unconfirmed: Option<(Applied, Vec<Response>)>,
-    keeper: Option<Box<dyn Keeper>>,
+    unconfirmed: Option<(EntryId, Vec<Response>)>,
+    sink: Option<Box<dyn ChangeSink>>,
 }
 
 impl<S: Store> Machine<S> {
@@ -43,17 +43,17 @@ impl<S: Store> Machine<S> {
     /// [`StoreError::NewerFormat`] and [`StoreError::OlderFormat`] when another program wrote the rows, [`StoreError::Damaged`] when a row
     /// makes no sense, and those of the store.
     pub fn open(store: S) -> Result<(Self, Views), StoreError> {
-        Self::open_knowing(store, Level::NEWEST)
+        Self::open_with_max_level(store, Level::NEWEST)
     }
 
     /// The same for a program that knows feature levels up to `known`.
     ///
     /// # Errors
     /// [`StoreError::NewerLevel`] when the state is of a level above it: nothing was written then. Those of [`Machine::open`].
-    pub fn open_knowing(mut store: S, known: Level) -> Result<(Self, Views), StoreError> {
+    pub fn open_with_max_level(mut store: S, max_level: Level) -> Result<(Self, Views), StoreError> {
         if meta::check_format(store.reader().as_ref())? {
             let format = Bytes::copy_from_slice(&FORMAT.to_be_bytes());
-            store.write(vec![Write {
+            store.write(vec![RowWrite {
                 keyspace: Keyspace::Meta,
                 key: keys::FORMAT.to_vec(),
                 value: Some(format),
@@ -61,138 +61,143 @@ impl<S: Store> Machine<S> {
             store.persist()?;
         }
         let calls = Arc::default();
-        store.counted_by(&calls);
-        let view = View::load(store.reader(), known)?;
+        store.set_io_tracker(&calls);
+        let view = View::load(store.reader(), max_level)?;
         let (publisher, views) = Publisher::new(view.clone());
         let machine = Machine {
             store,
             view,
             publisher,
             calls,
-            unflushed: 0,
+            unflushed_bytes: 0,
             failed: false,
             unconfirmed: None,
-            keeper: None,
+            sink: None,
         };
         Ok((machine, views))
     }
 
     /// From now on all changes of records are told to `keeper`, which must stand at the revision of the state.
-    pub fn tell(&mut self, keeper: Box<dyn Keeper>) {
-        self.keeper = Some(keeper);
+    pub fn set_change_sink(&mut self, sink: Box<dyn ChangeSink>) {
+        self.sink = Some(sink);
     }
 
     /// The last applied entry; none when there never was one.
-    pub fn applied(&self) -> Option<Applied> {
+    pub fn applied(&self) -> Option<EntryId> {
         self.view.applied
     }
 
     /// The newest feature level that this program knows.
-    pub fn known(&self) -> Level {
-        self.view.tables.known
+    pub fn max_level(&self) -> Level {
+        self.view.tables.max_level
     }
 
     /// The last applied membership, in raft's own encoding.
-    pub fn membership(&self) -> Option<(Applied, Bytes)> {
+    pub fn membership(&self) -> Option<(EntryId, Bytes)> {
         self.view.membership()
     }
 
-    /// Applies all of these entries, in as many batches as [`Machine::apply_some`] makes of them. For a caller that does not go on after
+    /// Applies all of these entries, in as many batches as [`Machine::apply_next_batch`] makes of them. For a caller that does not go on after
     /// an error: the answers of the batches before are lost then.
     ///
     /// # Errors
-    /// As [`Machine::apply_some`].
-    pub fn apply(&mut self, inputs: Vec<Input>) -> Result<Vec<Response>, StoreError> {
-        let mut inputs = VecDeque::from(inputs);
-        let mut answers = Vec::with_capacity(inputs.len());
-        while !inputs.is_empty() {
-            answers.append(&mut self.apply_some(&mut inputs)?);
+    /// As [`Machine::apply_next_batch`].
+    pub fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
+        let mut entries = VecDeque::from(entries);
+        let mut responses = Vec::with_capacity(entries.len());
+        while !entries.is_empty() {
+            responses.append(&mut self.apply_next_batch(&mut entries)?);
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     /// Takes entries from the front and applies them in one atomic batch, at least one and as many as make a batch of bounded work, and
     /// publishes the view of it before it returns the answers: one per entry taken, and of an entry of many writes one per write
-    /// ([`Body::answers`]). An entry that was applied before is skipped and answered [`Response::None`]. Blocks. The batch is in memory: 16
+    /// ([`EntryBody::response_count`]). An entry that was applied before is skipped and answered [`Response::None`]. Blocks. The batch is in memory: 16
     /// MiB of rows that were read or written, 4,096 of them, and what the last entry adds to that.
     ///
     /// # Errors
     /// Those of the store. Nothing of the batch is visible then, and the machine takes no more: the member must restart.
-    pub fn apply_some(&mut self, inputs: &mut VecDeque<Input>) -> Result<Vec<Response>, StoreError> {
+    pub fn apply_next_batch(&mut self, entries: &mut VecDeque<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
         }
-        let outcome = self.apply_batch(inputs);
+        let outcome = self.apply_batch(entries);
         self.failed = outcome.is_err();
         outcome
     }
 
-    fn apply_batch(&mut self, inputs: &mut VecDeque<Input>) -> Result<Vec<Response>, StoreError> {
-        if let Some((through, answers)) = self.unconfirmed.take()
-            && self.view.applied == Some(through)
-            && let Some(last) = inputs.iter().position(|input| input.id == through)
-            && inputs.iter().take(last + 1).map(|input| input.body.answers()).sum::<usize>() == answers.len()
+    fn apply_batch(&mut self, entries: &mut VecDeque<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
+        if let Some((last_id, responses)) = self.unconfirmed.take()
+            && self.view.applied == Some(last_id)
+            && let Some(last) = entries.iter().position(|entry| entry.id == last_id)
+            && entries
+                .iter()
+                .take(last + 1)
+                .map(|entry| entry.body.response_count())
+                .sum::<usize>()
+                == responses.len()
         {
-            inputs.drain(..=last);
-            return Ok(answers);
+            entries.drain(..=last);
+            return Ok(responses);
         }
-        let reader = Counted {
+        let reader = TrackedReader {
             reader: Arc::clone(&self.view.reader),
-            calls: Arc::clone(&self.calls),
+            tracker: Arc::clone(&self.calls),
         };
-        let mut draft = Draft::new(self.view.tables.clone(), Arc::new(reader));
+        let mut batch = Batch::new(self.view.tables.clone(), Arc::new(reader));
         let mut applied = self.view.applied;
         let mut membership = None;
-        let mut answers = Vec::with_capacity(inputs.len());
-        while let Some(Input { id, body }) = inputs.pop_front() {
+        let mut responses = Vec::with_capacity(entries.len());
+        while let Some(CommittedEntry { id, body }) = entries.pop_front() {
             if applied.is_some_and(|applied| id.index <= applied.index) {
-                answers.extend(std::iter::repeat_n(Response::None, body.answers()));
+                responses.extend(std::iter::repeat_n(Response::None, body.response_count()));
                 continue;
             }
             match body {
-                Body::Blank => answers.push(Response::None),
-                Body::Membership(bytes) => {
+                EntryBody::Blank => responses.push(Response::None),
+                EntryBody::Membership(bytes) => {
                     membership = Some((id, bytes));
-                    answers.push(Response::None);
+                    responses.push(Response::None);
                 }
-                Body::Proposal(proposal) => answers.push(apply_one(&mut draft, proposal, true)?),
-                Body::Writes(writes) => {
-                    draft.tables.known.admits(Level::MANY_WRITES)?;
-                    for (place, write) in writes.into_iter().enumerate() {
-                        answers.push(apply_one(&mut draft, write, place == 0)?);
+                EntryBody::Proposal(proposal) => responses.push(apply_one(&mut batch, proposal, true)?),
+                EntryBody::Writes(writes) => {
+                    batch.tables.max_level.ensure_supports(Level::MULTI_WRITE)?;
+                    for (index, write) in writes.into_iter().enumerate() {
+                        responses.push(apply_one(&mut batch, write, index == 0)?);
                     }
                 }
             }
-            draft.tables.pass(id.index);
+            batch.tables.maybe_checkpoint(id.index);
             applied = Some(id);
-            if draft.is_large() {
+            if batch.is_full() {
                 break;
             }
         }
         let Some(last) = applied.filter(|_| applied != self.view.applied) else {
-            return Ok(answers);
+            return Ok(responses);
         };
-        let mut finished = draft.finish(last, membership.as_ref());
+        let mut finished = batch.finish(last, membership.as_ref());
         let bytes = finished
-            .batch
+            .writes
             .iter()
             .map(|row| row.key.len() + row.value.as_ref().map_or(0, Bytes::len));
-        self.unflushed += bytes.sum::<usize>() as u64;
-        finished.tables.changes.add(&finished.changes);
+        self.unflushed_bytes += bytes.sum::<usize>() as u64;
+        finished.tables.change_counts.add(&finished.changes);
         let (calls, store) = (&self.calls, &mut self.store);
         // Before the rows: a crash in between leaves changes that are cut off, and never rows whose changes are lost.
-        if let Some(keeper) = &mut self.keeper {
-            let changes = Changes {
+        if let Some(sink) = &mut self.sink {
+            let changes = ChangeBatch {
                 before: self.view.revision(),
                 after: finished.tables.revision,
                 time_ms: finished.tables.clock_ms,
-                list: finished.changes,
-                deleted: finished.deleted,
+                changes: finished.changes,
+                deleted_tenants: finished.deleted_tenants,
             };
-            calls.during(|| keeper.prepare(changes));
+            calls.track(|| sink.prepare(changes));
         }
-        if let Err(error) = calls.during(|| store.write(finished.batch)) {
-            self.unconfirmed = Some((last, answers));
+        if let Err(error) = calls.track(|| store.write(finished.writes)) {
+            self.unconfirmed = Some((last, responses));
             return Err(error);
         }
         self.publish(View {
@@ -201,8 +206,8 @@ impl<S: Store> Machine<S> {
             tables: finished.tables,
             reader: self.store.reader(),
         });
-        self.tell_reached();
-        Ok(answers)
+        self.commit_changes();
+        Ok(responses)
     }
 
     fn publish(&mut self, view: View) {
@@ -211,15 +216,15 @@ impl<S: Store> Machine<S> {
     }
 
     /// After the view of it: who hears of a change finds it there, and finds whether it may see it.
-    fn tell_reached(&mut self) {
-        if let Some(keeper) = &mut self.keeper {
+    fn commit_changes(&mut self) {
+        if let Some(sink) = &mut self.sink {
             let revision = self.view.revision();
-            self.calls.during(|| keeper.reached(revision));
+            self.calls.track(|| sink.commit(revision));
         }
     }
 
     /// Its calls into the store, as they are made.
-    pub fn calls(&self) -> Arc<Calls> {
+    pub fn calls(&self) -> Arc<IoTracker> {
         Arc::clone(&self.calls)
     }
 
@@ -229,43 +234,43 @@ impl<S: Store> Machine<S> {
     }
 
     /// Where a whole other state can be received; none when the store stands alone.
-    pub fn stores(&self) -> Option<Arc<dyn Stores<Store = S>>> {
-        self.store.stores()
+    pub fn stores(&self) -> Option<Arc<dyn StoreManager<Store = S>>> {
+        self.store.manager()
     }
 
     /// Puts a received state in the place of this one, durably, and publishes its view. A crash leaves the one or the other. Views of the
     /// old state stay readable; its files go with the last of them. Blocks.
     ///
     /// # Errors
-    /// [`StoreError::Received`] when the received rows are not the state after `expected`; this state is as before then. Those of the
+    /// [`StoreError::BadSnapshot`] when the received rows are not the state after `expected`; this state is as before then. Those of the
     /// store; the machine takes no more entries after them.
-    pub fn replace(&mut self, set: u64, expected: Applied) -> Result<(), StoreError> {
+    pub fn replace(&mut self, set: u64, expected: EntryId) -> Result<(), StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
         }
-        let stores = self.store.stores().ok_or(StoreError::Alone)?;
+        let stores = self.store.manager().ok_or(StoreError::NotReplaceable)?;
         let mut store = stores.open(set)?;
-        store.counted_by(&self.calls);
+        store.set_io_tracker(&self.calls);
         let reader = store.reader();
-        let received = |reason: String| StoreError::Received { reason };
+        let invalid = |reason: String| StoreError::BadSnapshot { reason };
         if meta::check_format(reader.as_ref())? {
-            return Err(received("they have no format".to_owned()));
+            return Err(invalid("they have no format".to_owned()));
         }
-        let mut view = View::load(reader, self.known())?;
+        let mut view = View::load(reader, self.max_level())?;
         let applied = view.applied;
         if applied != Some(expected) {
-            return Err(received(format!("they are the state after {applied:?}, not after {expected:?}")));
+            return Err(invalid(format!("they are the state after {applied:?}, not after {expected:?}")));
         }
         if let Err(error) = stores.make_current(set) {
             self.failed = true;
             return Err(error);
         }
         std::mem::replace(&mut self.store, store).retire();
-        view.tables.changes = self.view.tables.changes;
+        view.tables.change_counts = self.view.tables.change_counts;
         self.unconfirmed = None;
         self.publish(view);
-        if let Some(keeper) = &mut self.keeper {
-            keeper.begin(self.view.revision(), self.view.stamp_ms());
+        if let Some(sink) = &mut self.sink {
+            sink.reset(self.view.revision(), self.view.clock_ms());
         }
         Ok(())
     }
@@ -279,13 +284,13 @@ impl<S: Store> Machine<S> {
         if self.failed {
             return Err(StoreError::Failed);
         }
-        let (calls, store, keeper) = (&self.calls, &mut self.store, &mut self.keeper);
+        let (calls, store, sink) = (&self.calls, &mut self.store, &mut self.sink);
         // What is told has about the bytes of the rows.
-        let copies = if keeper.is_some() { 2 } else { 1 };
-        let outcome = calls.flushing(copies * std::mem::take(&mut self.unflushed), || {
+        let copies = if sink.is_some() { 2 } else { 1 };
+        let outcome = calls.track_flush(copies * std::mem::take(&mut self.unflushed_bytes), || {
             // First: a power cut must not leave rows whose changes are lost.
-            if let Some(keeper) = keeper {
-                keeper.flush();
+            if let Some(sink) = sink {
+                sink.flush();
             }
             store.persist()
         });
@@ -301,24 +306,24 @@ impl<S: Store> Machine<S> {
     /// Those of the store: call again where [`StoreError::is_locked`] or [`StoreError::is_full`]. [`StoreError::Damaged`] when the rows
     /// are of another moment than the batch or the one before it.
     pub fn reopen(&mut self) -> Result<(), StoreError> {
-        self.publish(self.view.over(|_| Arc::new(NoReader)));
+        self.publish(self.view.with_reader(|_| Arc::new(ReopeningReader)));
         self.store.reopen()?;
-        let mut view = View::load(self.store.reader(), self.known())?;
+        let mut view = View::load(self.store.reader(), self.max_level())?;
         let (applied, before) = (view.applied, self.view.applied);
-        let unconfirmed = self.unconfirmed.as_ref().map(|(through, _)| *through);
+        let unconfirmed = self.unconfirmed.as_ref().map(|(last_id, _)| *last_id);
         if applied != before && (applied.is_none() || applied != unconfirmed) {
             let reason = format!("applied is {applied:?} after the store was opened again, and was {before:?}");
             return Err(StoreError::damaged(Keyspace::Meta, reason));
         }
-        view.tables.changes = self.view.tables.changes;
+        view.tables.change_counts = self.view.tables.change_counts;
         self.publish(view);
-        self.tell_reached();
+        self.commit_changes();
         self.failed = false;
         Ok(())
     }
 
     /// The file system that the store is on.
-    pub fn space(&self) -> Option<Space> {
+    pub fn space(&self) -> Option<FsSpace> {
         self.store.space()
     }
 
@@ -337,11 +342,11 @@ impl<S: Store> Machine<S> {
 }
 
 /// The `first` command of an entry counts what has expired, within the bound of an entry; the others only move the clock.
-fn apply_one(draft: &mut Draft, proposal: Proposal, first: bool) -> Result<Response, StoreError> {
+fn apply_one(batch: &mut Batch, proposal: Proposal, first: bool) -> Result<Response, StoreError> {
     let now_ms = if first {
-        draft.advance(proposal.stamp_ms)?
+        batch.advance(proposal.time_ms)?
     } else {
-        draft.pass_time(proposal.stamp_ms)
+        batch.advance_clock(proposal.time_ms)
     };
-    proposal.command.apply(draft, now_ms)
+    proposal.command.apply(batch, now_ms)
 }

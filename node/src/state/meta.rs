@@ -19,19 +19,19 @@ use crate::storage::{self, Direction, KeyRange, Keyspace, Reader, StoreError};
 
 /// Where in the log something stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Applied {
+pub struct EntryId {
     /// The term of the entry's leader.
     pub term: u64,
     /// The entry's index.
     pub index: u64,
 }
 
-message!(Applied { 1 = term, 2 = index });
+message!(EntryId { 1 = term, 2 = index });
 
-pub(super) fn load_level(reader: &dyn Reader, known: Level) -> Result<Level, StoreError> {
-    let row = number(reader, keys::LEVEL)?.unwrap_or(Level::FIRST.0.into());
+pub(super) fn load_level(reader: &dyn Reader, max_level: Level) -> Result<Level, StoreError> {
+    let row = load_number(reader, keys::LEVEL)?.unwrap_or(Level::FIRST.0.into());
     let level = u32::try_from(row).map_err(|_| StoreError::damaged(Keyspace::Meta, "the level is too large"))?;
-    known.admits(Level(level))
+    max_level.ensure_supports(Level(level))
 }
 
 /// Refuses rows of another format; answers whether the store is new.
@@ -50,7 +50,7 @@ pub(crate) fn encode_number(value: u64) -> Bytes {
     fields::encode(&(value,))
 }
 
-pub(super) fn number(reader: &dyn Reader, key: &[u8]) -> Result<Option<u64>, StoreError> {
+pub(super) fn load_number(reader: &dyn Reader, key: &[u8]) -> Result<Option<u64>, StoreError> {
     Ok(load(reader, key, "a number")?.map(|(value,)| value))
 }
 
@@ -60,7 +60,7 @@ pub(super) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
 
 /// One field per token: its number, and the pair of the member and the end.
 pub(crate) fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
-    let list: Vec<_> = tokens.iter().map(|(token, held)| (*token, *held)).collect();
+    let list: Vec<_> = tokens.iter().map(|(token, holder)| (*token, *holder)).collect();
     fields::encode(&(list,))
 }
 
@@ -68,11 +68,11 @@ pub(crate) fn encode_settings(status: &SettingsStatus) -> Bytes {
     fields::encode(status)
 }
 
-pub(crate) fn encode_applied(applied: Applied) -> Bytes {
+pub(crate) fn encode_applied(applied: EntryId) -> Bytes {
     fields::encode(&applied)
 }
 
-pub(crate) fn encode_membership(id: Applied, membership: &Bytes) -> Bytes {
+pub(crate) fn encode_membership(id: EntryId, membership: &Bytes) -> Bytes {
     fields::encode(&(id, membership.clone()))
 }
 

@@ -4,18 +4,18 @@
 mod add;
 pub(crate) mod checks;
 mod delete;
-mod listed;
-mod place;
+mod key_slot;
+mod list_result;
 mod pop;
 mod push;
 mod put;
 mod update;
 
-pub(crate) use add::number;
-pub use add::{Add, Counted};
-pub use delete::{Delete, Deletion};
-pub use listed::Listed;
-pub use place::Written;
+pub(crate) use add::parse_counter;
+pub use add::{Add, CounterResult};
+pub use delete::{Delete, DeleteResult};
+pub use key_slot::PutResult;
+pub use list_result::ListResult;
 pub use pop::Pop;
 pub use push::Push;
 pub use put::Put;
@@ -25,18 +25,18 @@ use checks::Condition;
 use kvfleet_api::tenant::TenantLimits;
 
 use super::{
+    batch::Batch,
     codec::numbered::{choice, message},
-    draft::Draft,
     level::Level,
-    list::End,
-    moment::Moment,
+    list::ListEnd,
+    op_time::OpTime,
     record::{Header, Kind, Record},
-    refusal::{Refusal, Stop},
+    refusal::{ApplyError, Refusal},
     tenants::Tenant,
 };
 
 /// The most digits of a counter, with its sign.
-const DIGITS: u64 = 20;
+const MAX_COUNTER_BYTES: u64 = 20;
 
 /// One operation of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ choice!("operation", Operation {
     7 = Timed(timed),
 });
 
-/// An operation that its client says the time of: the last writer wins (`state::moment`).
+/// An operation that its client says the time of: the last writer wins (`state::op_time`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timed {
     /// When it happened, says the client, Unix milliseconds.
@@ -80,27 +80,27 @@ message!(Timed { 1 = timestamp_ms, 2 = operation });
 
 /// The answer to one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum OpResponse {
     /// A record was written.
-    Put(Written),
+    Put(PutResult),
     /// A record is absent now.
-    Deleted(Deletion),
+    Delete(DeleteResult),
     /// A counter was written.
-    Counted(Counted),
+    Counter(CounterResult),
     /// A list was changed (boxed: it has the whole header).
-    Listed(Box<Listed>),
+    List(Box<ListResult>),
     /// A record was written, and its request is remembered with the record as it was then (boxed: it has the value).
-    Shown(Box<Header>),
+    PutRecord(Box<Header>),
 }
 
-choice!("answer to an operation", Done { 1 = Put(written), 2 = Deleted(deletion), 3 = Counted(counted), 4 = Listed(listed), 5 = Shown(header) });
+choice!("answer to an operation", OpResponse { 1 = Put(written), 2 = Delete(deletion), 3 = Counter(counter), 4 = List(list), 5 = PutRecord(header) });
 
-impl Done {
+impl OpResponse {
     /// As one answer of many: each brings only what its operation has come to.
-    pub(super) fn short(mut self) -> Self {
-        if let Done::Listed(listed) = &mut self {
-            listed.header.metadata = Vec::new();
-            listed.header.content_type = None;
+    pub(super) fn compact(mut self) -> Self {
+        if let OpResponse::List(list) = &mut self {
+            list.header.metadata = Vec::new();
+            list.header.content_type = None;
         }
         self
     }
@@ -108,31 +108,31 @@ impl Done {
     /// The revision that it took; none when it changed nothing.
     pub fn revision(&self) -> Option<u64> {
         match self {
-            Done::Put(written) => Some(written.revision),
-            Done::Deleted(deletion) => deletion.revision,
-            Done::Counted(counted) => Some(counted.written.revision),
-            Done::Listed(listed) => listed.changed.then_some(listed.header.revision),
-            Done::Shown(header) => Some(header.revision),
+            OpResponse::Put(written) => Some(written.revision),
+            OpResponse::Delete(deletion) => deletion.revision,
+            OpResponse::Counter(counter) => Some(counter.written.revision),
+            OpResponse::List(list) => list.changed.then_some(list.header.revision),
+            OpResponse::PutRecord(header) => Some(header.revision),
         }
     }
 
     /// How a record was written, if one was.
-    pub fn written(&self) -> Option<Written> {
+    pub fn written(&self) -> Option<PutResult> {
         match self {
-            Done::Put(written) => Some(*written),
-            Done::Shown(header) => Some(Written {
+            OpResponse::Put(written) => Some(*written),
+            OpResponse::PutRecord(header) => Some(PutResult {
                 revision: header.revision,
                 created: header.revision == header.create_revision,
                 expires_at_ms: header.expires_at_ms,
             }),
-            Done::Deleted(_) | Done::Counted(_) | Done::Listed(_) => None,
+            OpResponse::Delete(_) | OpResponse::Counter(_) | OpResponse::List(_) => None,
         }
     }
 
     /// The record as it was written, where that is remembered.
     pub fn record(&self) -> Option<Record> {
         match self {
-            Done::Shown(header) => Some(Header::clone(header).with(None)),
+            OpResponse::PutRecord(header) => Some(Header::clone(header).into_record(None)),
             _ => None,
         }
     }
@@ -141,7 +141,7 @@ impl Done {
 impl Operation {
     /// The same at this moment, where the client names one.
     #[must_use]
-    pub fn said_at(self, timestamp_ms: Option<u64>) -> Self {
+    pub fn with_timestamp(self, timestamp_ms: Option<u64>) -> Self {
         match timestamp_ms {
             None => self,
             Some(timestamp_ms) => Operation::Timed(Box::new(Timed {
@@ -152,27 +152,27 @@ impl Operation {
     }
 
     /// Whether its client names a moment.
-    pub fn is_timed(&self) -> bool {
+    pub fn has_timestamp(&self) -> bool {
         matches!(self, Operation::Timed(_))
     }
 
     /// The same without that moment.
-    fn bare(&self) -> &Operation {
+    fn inner(&self) -> &Operation {
         match self {
-            Operation::Timed(timed) => timed.operation.bare(),
+            Operation::Timed(timed) => timed.operation.inner(),
             other => other,
         }
     }
 
     /// A put only where there is no record; others stay as they are.
     #[must_use]
-    pub fn where_absent(self) -> Self {
+    pub fn if_absent(self) -> Self {
         match self {
             Operation::Put(put) => Operation::Put(Put {
                 condition: Condition::Absent,
                 ..put
             }),
-            Operation::Timed(timed) => timed.operation.where_absent().said_at(Some(timed.timestamp_ms)),
+            Operation::Timed(timed) => timed.operation.if_absent().with_timestamp(Some(timed.timestamp_ms)),
             other => other,
         }
     }
@@ -193,9 +193,9 @@ impl Operation {
     /// The feature level that it needs.
     pub(super) fn level(&self) -> Level {
         match self {
-            Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::CONTRACT,
+            Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::FULL_API,
             Operation::Put(_) | Operation::Delete(_) => Level::FIRST,
-            Operation::Update(_) | Operation::Add(_) | Operation::Push(_) | Operation::Pop(_) | Operation::Timed(_) => Level::CONTRACT,
+            Operation::Update(_) | Operation::Add(_) | Operation::Push(_) | Operation::Pop(_) | Operation::Timed(_) => Level::FULL_API,
         }
     }
 
@@ -205,7 +205,7 @@ impl Operation {
             Operation::Put(put) => put.charge(),
             Operation::Delete(delete) => delete.key.len() as u64,
             Operation::Update(update) => update.charge(),
-            Operation::Add(add) => add.key.len() as u64 + DIGITS,
+            Operation::Add(add) => add.key.len() as u64 + MAX_COUNTER_BYTES,
             Operation::Push(push) => (push.key.len() + push.values.len()) as u64,
             Operation::Pop(pop) => pop.key.len() as u64,
             Operation::Timed(timed) => timed.operation.charge(),
@@ -214,7 +214,7 @@ impl Operation {
 
     /// The bytes of the value that it brings.
     pub(crate) fn value_bytes(&self) -> u64 {
-        let length = match self.bare() {
+        let length = match self.inner() {
             Operation::Put(put) => put.value.len(),
             Operation::Update(update) => update.value.as_ref().map_or(0, |new| new.value.len()),
             Operation::Push(push) => push.values.len(),
@@ -224,7 +224,7 @@ impl Operation {
     }
 
     /// Whether all that it brings is within the tenant's limits.
-    pub(super) fn sizes(&self, limits: &TenantLimits) -> Result<(), Refusal> {
+    pub(super) fn check_sizes(&self, limits: &TenantLimits) -> Result<(), Refusal> {
         match self {
             Operation::Put(put) => {
                 checks::sizes(limits, &put.key, &put.metadata)?;
@@ -242,31 +242,31 @@ impl Operation {
                 checks::value_size(limits, true, push.values.len())
             }
             Operation::Delete(_) | Operation::Pop(_) => Ok(()),
-            Operation::Timed(timed) => timed.operation.sizes(limits),
+            Operation::Timed(timed) => timed.operation.check_sizes(limits),
         }
     }
 
     /// Whether it may add data: it is refused while the disks are full.
-    pub(crate) fn grows(&self) -> bool {
+    pub(crate) fn may_grow(&self) -> bool {
         match self {
             Operation::Put(_) | Operation::Update(_) | Operation::Add(_) | Operation::Push(_) => true,
             Operation::Delete(_) | Operation::Pop(_) => false,
-            Operation::Timed(timed) => timed.operation.grows(),
+            Operation::Timed(timed) => timed.operation.may_grow(),
         }
     }
 
     /// Whether it may read or answer with much more than it brings: no other write is in its entry then.
-    pub(crate) fn goes_alone(&self) -> bool {
-        match self.bare() {
+    pub(crate) fn needs_own_entry(&self) -> bool {
+        match self.inner() {
             Operation::Pop(_) => true,
-            Operation::Push(push) => push.end == End::Head,
+            Operation::Push(push) => push.end == ListEnd::Head,
             _ => false,
         }
     }
 
     /// Whether it makes all its decisions before its first change, so that there is nothing to take back when it is refused: going back
     /// costs the notes of what was there before.
-    pub(super) fn decides_first(&self) -> bool {
+    pub(super) fn validates_first(&self) -> bool {
         match self {
             Operation::Put(_)
             | Operation::Delete(_)
@@ -274,26 +274,26 @@ impl Operation {
             | Operation::Add(_)
             | Operation::Push(_)
             | Operation::Pop(_) => true,
-            Operation::Timed(timed) => timed.operation.decides_first(),
+            Operation::Timed(timed) => timed.operation.validates_first(),
         }
     }
 
     /// Does it, at this moment. What it has changed before it is refused, the caller takes back.
-    pub(super) fn apply(self, draft: &mut Draft, now_ms: u64, tenant: &Tenant) -> Result<Done, Stop> {
-        self.happen(draft, Moment::at(now_ms), tenant)
+    pub(super) fn apply(self, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<OpResponse, ApplyError> {
+        self.apply_at(batch, OpTime::at(now_ms), tenant)
     }
 
-    fn happen(self, draft: &mut Draft, moment: Moment, tenant: &Tenant) -> Result<Done, Stop> {
+    fn apply_at(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<OpResponse, ApplyError> {
         match self {
-            Operation::Put(put) => put.apply(draft, moment, tenant).map(Done::Put),
-            Operation::Delete(delete) => delete.apply(draft, moment, tenant).map(Done::Deleted),
-            Operation::Update(update) => update.apply(draft, moment, tenant).map(Done::Put),
-            Operation::Add(add) => add.apply(draft, moment, tenant).map(Done::Counted),
-            Operation::Push(push) => Ok(Done::Listed(Box::new(push.apply(draft, moment, tenant)?))),
-            Operation::Pop(pop) => Ok(Done::Listed(Box::new(pop.apply(draft, moment, tenant)?))),
+            Operation::Put(put) => put.apply(batch, time, tenant).map(OpResponse::Put),
+            Operation::Delete(delete) => delete.apply(batch, time, tenant).map(OpResponse::Delete),
+            Operation::Update(update) => update.apply(batch, time, tenant).map(OpResponse::Put),
+            Operation::Add(add) => add.apply(batch, time, tenant).map(OpResponse::Counter),
+            Operation::Push(push) => Ok(OpResponse::List(Box::new(push.apply(batch, time, tenant)?))),
+            Operation::Pop(pop) => Ok(OpResponse::List(Box::new(pop.apply(batch, time, tenant)?))),
             Operation::Timed(timed) => {
-                let said = Moment::said(moment.now_ms, timed.timestamp_ms)?;
-                timed.operation.happen(draft, said, tenant)
+                let client_time = OpTime::with_timestamp(time.now_ms, timed.timestamp_ms)?;
+                timed.operation.apply_at(batch, client_time, tenant)
             }
         }
     }

@@ -9,21 +9,21 @@ use std::{
 
 use bytes::Bytes;
 
-use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, Rows, StoreError, Write};
+use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, RowWrite, Rows, StoreError};
 
-type Changes = BTreeMap<Vec<u8>, Option<Bytes>>;
+type PendingRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
 /// Pending rows over a reader.
 pub(super) struct Overlay {
     base: Arc<dyn Reader>,
-    changes: PerKeyspace<Changes>,
+    changes: PerKeyspace<PendingRows>,
     /// What was replaced since the first open mark; none while there is no mark.
-    replaced: Option<Vec<Replaced>>,
+    undo: Option<Vec<UndoEntry>>,
 }
 
 /// A key, and what was pending for it: nothing, a deletion, a row.
 #[allow(clippy::option_option)]
-struct Replaced {
+struct UndoEntry {
     keyspace: Keyspace,
     key: Vec<u8>,
     old: Option<Option<Bytes>>,
@@ -33,8 +33,8 @@ impl Overlay {
     pub(super) fn new(base: Arc<dyn Reader>) -> Self {
         Overlay {
             base,
-            changes: PerKeyspace::new(|_| Changes::new()),
-            replaced: None,
+            changes: PerKeyspace::new(|_| PendingRows::new()),
+            undo: None,
         }
     }
 
@@ -55,23 +55,23 @@ impl Overlay {
 
     /// Puts a row, or deletes it where there is no value.
     pub(super) fn change(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Option<Bytes>) {
-        if self.replaced.is_none() {
+        if self.undo.is_none() {
             self.changes.get_mut(keyspace).insert(key, value);
             return;
         }
         let old = self.changes.get_mut(keyspace).insert(key.clone(), value);
-        self.replaced.get_or_insert_default().push(Replaced { keyspace, key, old });
+        self.undo.get_or_insert_default().push(UndoEntry { keyspace, key, old });
     }
 
     /// From now on what is replaced is noted; answers where the notes stand.
-    pub(super) fn note(&mut self) -> usize {
-        self.replaced.get_or_insert_default().len()
+    pub(super) fn savepoint(&mut self) -> usize {
+        self.undo.get_or_insert_default().len()
     }
 
     /// Puts back what was replaced since the notes stood there.
-    pub(super) fn take_back(&mut self, notes: usize) {
-        while let Some(replaced) = self.replaced.as_mut().filter(|noted| noted.len() > notes).and_then(Vec::pop) {
-            let Replaced { keyspace, key, old } = replaced;
+    pub(super) fn roll_back(&mut self, savepoint: usize) {
+        while let Some(entry) = self.undo.as_mut().filter(|undo| undo.len() > savepoint).and_then(Vec::pop) {
+            let UndoEntry { keyspace, key, old } = entry;
             match old {
                 Some(old) => self.changes.get_mut(keyspace).insert(key, old),
                 None => self.changes.get_mut(keyspace).remove(&key),
@@ -81,13 +81,13 @@ impl Overlay {
 
     /// How much is noted.
     #[cfg(test)]
-    pub(super) fn noted(&self) -> usize {
-        self.replaced.as_ref().map_or(0, Vec::len)
+    pub(super) fn undo_len(&self) -> usize {
+        self.undo.as_ref().map_or(0, Vec::len)
     }
 
     /// Nothing is noted any more.
-    pub(super) fn forget(&mut self) {
-        self.replaced = None;
+    pub(super) fn clear_undo(&mut self) {
+        self.undo = None;
     }
 
     /// The rows of an interval, ascending.
@@ -104,10 +104,10 @@ impl Overlay {
     }
 
     /// The batch, in the order of keyspaces and keys.
-    pub(super) fn into_batch(self) -> Vec<Write> {
+    pub(super) fn into_batch(self) -> Vec<RowWrite> {
         self.changes
             .into_iter()
-            .flat_map(|(keyspace, changes)| changes.into_iter().map(move |(key, value)| Write { keyspace, key, value }))
+            .flat_map(|(keyspace, changes)| changes.into_iter().map(move |(key, value)| RowWrite { keyspace, key, value }))
             .collect()
     }
 }

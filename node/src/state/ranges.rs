@@ -2,7 +2,7 @@
 //!
 //! A range delete is one entry that reads no record, however many there are: from then on a record is absent if its key begins with the
 //! prefix and its revision is below that of the range delete. Whatever is written later has a higher one, so it is neither hidden nor
-//! removed. In: range deletes, as their rows are. Out: whether a record is hidden. Absent: removing what is hidden (`maintain::range`).
+//! removed. In: range deletes, as their rows are. Out: whether a record is hidden. Absent: removing what is hidden (`maintenance::range`).
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::{
 };
 
 /// How many a tenant may have at a time: each read and write of it looks at all of them.
-pub(super) const MOST: usize = 16;
+pub(super) const MAX_PENDING: usize = 16;
 
 /// A range delete whose records are not all removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl RangeDelete {
 
 /// How far a range delete has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RangeDeleted {
+pub struct RangeProgress {
     /// The revision that it took.
     pub revision: u64,
     /// How many records it has deleted that are removed.
@@ -65,7 +65,7 @@ pub struct RangeDeleted {
     pub more: bool,
 }
 
-message!(RangeDeleted {
+message!(RangeProgress {
     1 = revision,
     2 = deleted,
     3 = more,
@@ -75,13 +75,13 @@ message!(RangeDeleted {
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangeDeletes {
     /// The oldest first; no list is empty.
-    open: BTreeMap<TenantId, Vec<RangeDelete>>,
+    pending: BTreeMap<TenantId, Vec<RangeDelete>>,
 }
 
 impl RangeDeletes {
     /// Those of a tenant, the oldest first.
     pub(super) fn of(&self, tenant: TenantId) -> &[RangeDelete] {
-        self.open.get(&tenant).map_or(&[], Vec::as_slice)
+        self.pending.get(&tenant).map_or(&[], Vec::as_slice)
     }
 
     /// The first that hid a record; none when readers see it, unless it has expired.
@@ -91,23 +91,23 @@ impl RangeDeletes {
 
     /// Adds one, or puts it in the place of itself.
     pub(super) fn insert(&mut self, tenant: TenantId, range: RangeDelete) {
-        let open = self.open.entry(tenant).or_default();
-        match open.binary_search_by_key(&range.revision, |known| known.revision) {
-            Ok(at) => {
-                if let Some(known) = open.get_mut(at) {
-                    *known = range;
+        let pending = self.pending.entry(tenant).or_default();
+        match pending.binary_search_by_key(&range.revision, |existing| existing.revision) {
+            Ok(index) => {
+                if let Some(existing) = pending.get_mut(index) {
+                    *existing = range;
                 }
             }
-            Err(at) => open.insert(at, range),
+            Err(index) => pending.insert(index, range),
         }
     }
 
     /// Takes one away that hides nothing any more.
     pub(super) fn remove(&mut self, tenant: TenantId, revision: u64) {
-        if let Some(open) = self.open.get_mut(&tenant) {
-            open.retain(|range| range.revision != revision);
-            if open.is_empty() {
-                self.open.remove(&tenant);
+        if let Some(pending) = self.pending.get_mut(&tenant) {
+            pending.retain(|range| range.revision != revision);
+            if pending.is_empty() {
+                self.pending.remove(&tenant);
             }
         }
     }
@@ -119,8 +119,11 @@ impl RangeDeletes {
 
     /// The next tenant behind this one that has any of this moment or before, so that each has its turn.
     pub(super) fn tenant_after(&self, last: Option<TenantId>, until_ms: u64) -> Option<TenantId> {
-        let is_due = |open: &Vec<RangeDelete>| open.first().is_some_and(|range| range.at_ms <= until_ms);
-        let mut tenants = self.open.iter().filter(|(tenant, open)| Some(**tenant) > last && is_due(open));
+        let is_due = |pending: &Vec<RangeDelete>| pending.first().is_some_and(|range| range.at_ms <= until_ms);
+        let mut tenants = self
+            .pending
+            .iter()
+            .filter(|(tenant, pending)| Some(**tenant) > last && is_due(pending));
         tenants.next().map(|(tenant, _)| *tenant)
     }
 }
@@ -140,16 +143,16 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_older_and_below_the_prefix_is_hidden() {
+    fn hides_only_older_records_with_the_prefix() {
         let (mut ranges, tenant) = (RangeDeletes::default(), TenantId(7));
         ranges.insert(tenant, range(20, "a/b"));
         ranges.insert(tenant, range(10, "a/"));
-        let by = |key, revision| ranges.hiding(tenant, key, revision).map(|range| range.revision);
-        assert_eq!(by("a/x", 9), Some(10));
-        assert_eq!(by("a/x", 10), None);
-        assert_eq!(by("a/b", 9), Some(10), "the first that hid it");
-        assert_eq!(by("a/b", 19), Some(20));
-        assert_eq!(by("a", 1), None);
+        let hidden_by = |key, revision| ranges.hiding(tenant, key, revision).map(|range| range.revision);
+        assert_eq!(hidden_by("a/x", 9), Some(10));
+        assert_eq!(hidden_by("a/x", 10), None);
+        assert_eq!(hidden_by("a/b", 9), Some(10), "the first that hid it");
+        assert_eq!(hidden_by("a/b", 19), Some(20));
+        assert_eq!(hidden_by("a", 1), None);
         assert!(ranges.hiding(TenantId(8), "a/x", 1).is_none());
         ranges.remove(tenant, 10);
         assert_eq!(ranges.of(tenant), [range(20, "a/b")]);
@@ -158,13 +161,13 @@ mod tests {
     }
 
     #[test]
-    fn tenants_take_turns() {
+    fn due_tenants_are_visited_in_order() {
         let mut ranges = RangeDeletes::default();
         for tenant in [3, 5] {
             ranges.insert(TenantId(tenant), range(1, ""));
         }
-        let young = RangeDelete { at_ms: 1, ..range(1, "") };
-        ranges.insert(TenantId(4), young);
+        let newer = RangeDelete { at_ms: 1, ..range(1, "") };
+        ranges.insert(TenantId(4), newer);
         let after = |last: Option<u32>| ranges.tenant_after(last.map(TenantId), 0).map(|tenant| tenant.0);
         assert_eq!([after(None), after(Some(3)), after(Some(5))], [Some(3), Some(5), None]);
     }

@@ -20,7 +20,7 @@ use crate::storage::{Keyspace, StoreError};
 
 /// Values up to this size are kept in their header. Below it a row of its own costs more than it saves: a second row to write, find and
 /// remove (and, on 256-byte records, a third of the write rate); above it a compaction of headers would copy the value again and again.
-pub const INLINE_BYTES: usize = 1 << 10;
+pub const MAX_INLINE_BYTES: usize = 1 << 10;
 
 numbers!("kind of a value", Kind { 1 = String, 2 = Json, 3 = Bytes, 4 = Counter, 5 = List });
 
@@ -61,7 +61,7 @@ pub struct Header {
     /// From when on it is absent, Unix milliseconds; none = never.
     pub expires_at_ms: Option<u64>,
     /// Where its value is.
-    pub value: ValuePlace,
+    pub value: ValueLocation,
     /// Its client's timestamp, Unix milliseconds: of the record from the first write on that brought one. None = none ever did.
     pub timestamp_ms: Option<u64>,
 }
@@ -81,11 +81,11 @@ message!(Header {
 
 /// Where a value is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ValuePlace {
+pub enum ValueLocation {
     /// In the header's row.
     Inline(Bytes),
     /// In keyspace `values`, under the same key.
-    Apart {
+    Separate {
         /// Its length.
         length: u64,
         /// XXH3-128 of it.
@@ -95,18 +95,18 @@ pub enum ValuePlace {
     List(List),
 }
 
-choice!("place of a value", ValuePlace { 1 = Inline(bytes), 2 = Apart { 1 = length, 2 = hash }, 3 = List(list) });
+choice!("place of a value", ValueLocation { 1 = Inline(bytes), 2 = Separate { 1 = length, 2 = hash }, 3 = List(list) });
 
-impl ValuePlace {
+impl ValueLocation {
     /// Where a value is kept.
-    pub fn of(value: &Bytes) -> Self {
-        if value.len() > INLINE_BYTES {
-            ValuePlace::Apart {
+    pub fn new(value: &Bytes) -> Self {
+        if value.len() > MAX_INLINE_BYTES {
+            ValueLocation::Separate {
                 length: value.len() as u64,
                 hash: xxh3_128(value),
             }
         } else {
-            ValuePlace::Inline(value.clone())
+            ValueLocation::Inline(value.clone())
         }
     }
 }
@@ -120,34 +120,34 @@ impl Header {
     /// How long its value is.
     pub fn value_length(&self) -> u64 {
         match &self.value {
-            ValuePlace::Inline(value) => value.len() as u64,
-            ValuePlace::Apart { length, .. } => *length,
-            ValuePlace::List(list) => list.length(),
+            ValueLocation::Inline(value) => value.len() as u64,
+            ValueLocation::Separate { length, .. } => *length,
+            ValueLocation::List(list) => list.json_len(),
         }
     }
 
     /// Whether its value has a row of its own.
-    pub fn is_apart(&self) -> bool {
-        matches!(self.value, ValuePlace::Apart { .. })
+    pub fn is_separate(&self) -> bool {
+        matches!(self.value, ValueLocation::Separate { .. })
     }
 
     /// What the record is charged: the key, the value, metadata names and values, in bytes.
     pub fn charge(&self, key: &str) -> u64 {
         let value = match &self.value {
-            ValuePlace::List(list) => list.bytes,
+            ValueLocation::List(list) => list.bytes,
             _ => self.value_length(),
         };
         charge(key, value, &self.metadata)
     }
 
     /// Why this is not the value that was written with it; none when it is.
-    pub(super) fn refuse(&self, found: Option<&[u8]>) -> Option<String> {
+    pub(super) fn value_mismatch(&self, found: Option<&[u8]>) -> Option<String> {
         let (found, length, hash) = match (found, &self.value) {
-            (None, ValuePlace::Inline(_)) => return None,
-            (None, ValuePlace::Apart { .. }) => return Some("the value of a record is missing".to_owned()),
-            (None, ValuePlace::List(_)) => return None,
-            (Some(_), ValuePlace::Inline(_) | ValuePlace::List(_)) => return Some("a value beside one in its header".to_owned()),
-            (Some(found), ValuePlace::Apart { length, hash }) => (found, *length, *hash),
+            (None, ValueLocation::Inline(_)) => return None,
+            (None, ValueLocation::Separate { .. }) => return Some("the value of a record is missing".to_owned()),
+            (None, ValueLocation::List(_)) => return None,
+            (Some(_), ValueLocation::Inline(_) | ValueLocation::List(_)) => return Some("a value beside one in its header".to_owned()),
+            (Some(found), ValueLocation::Separate { length, hash }) => (found, *length, *hash),
         };
         if found.len() as u64 != length {
             return Some(format!("a value of {} bytes was written with {length}", found.len()));
@@ -156,24 +156,24 @@ impl Header {
     }
 
     /// How many elements there are, of a list that has some in rows of their own: they are not part of a change.
-    pub fn elements_apart(&self) -> Option<u64> {
+    pub fn long_list_len(&self) -> Option<u64> {
         self.long_list().map(|list| list.count)
     }
 
     /// The list whose elements lie in rows of their own.
     pub(super) fn long_list(&self) -> Option<&List> {
         match &self.value {
-            ValuePlace::List(list) if list.rows().is_some() => Some(list),
+            ValueLocation::List(list) if list.rows().is_some() => Some(list),
             _ => None,
         }
     }
 
     /// The record, with the value that lies apart if there is one.
-    pub(super) fn with(self, apart: Option<Bytes>) -> Record {
+    pub(super) fn into_record(self, separate: Option<Bytes>) -> Record {
         let value = match &self.value {
-            ValuePlace::Inline(value) => value.clone(),
-            ValuePlace::Apart { .. } => apart.unwrap_or_default(),
-            ValuePlace::List(list) => apart.unwrap_or_else(|| list.short()),
+            ValueLocation::Inline(value) => value.clone(),
+            ValueLocation::Separate { .. } => separate.unwrap_or_default(),
+            ValueLocation::List(list) => separate.unwrap_or_else(|| list.inline_json()),
         };
         Record { header: self, value }
     }
@@ -188,15 +188,15 @@ impl Header {
 }
 
 /// A record's header, and the row that it was read from: the digest counts that row's own bytes.
-pub(crate) struct Stored {
+pub(crate) struct StoredHeader {
     pub(super) row: Bytes,
     header: Header,
 }
 
-impl Stored {
+impl StoredHeader {
     pub(super) fn decode(row: Bytes) -> Result<Self, StoreError> {
         let header = Header::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
-        Ok(Stored { row, header })
+        Ok(StoredHeader { row, header })
     }
 
     /// How long its row is; a value that lies apart is not part of it.
@@ -205,7 +205,7 @@ impl Stored {
     }
 }
 
-impl Deref for Stored {
+impl Deref for StoredHeader {
     type Target = Header;
 
     fn deref(&self) -> &Header {

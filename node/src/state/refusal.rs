@@ -34,16 +34,16 @@ pub enum Refusal {
         /// In use before the write, bytes.
         used: u64,
         /// What the use would be, bytes.
-        wanted: u64,
+        required: u64,
         /// Records that are absent already wait to be removed, expired or hidden by a range delete: propose again after it.
-        expired_waiting: bool,
+        sweep_pending: bool,
     },
     /// The write would give the tenant more keys than its quota. Expired records do not count once they have been counted as such.
     KeyCountExceeded {
         /// The quota.
         limit: u64,
         /// Some that are absent already may be counted still: propose again after they were removed.
-        expired_waiting: bool,
+        sweep_pending: bool,
     },
     /// The TTL is above the tenant's maximum, or "never" where there is a maximum.
     TtlAboveMaximum {
@@ -89,9 +89,9 @@ pub enum Refusal {
         limit: u64,
     },
     /// The value is no array of strings.
-    NoList,
+    NotAList,
     /// The write takes too much off lists, or writes too much again.
-    TooMuchAtOnce {
+    WriteTooCostly {
         /// The limit, bytes or elements.
         limit: u64,
     },
@@ -111,14 +111,14 @@ pub enum Refusal {
         limit: u64,
     },
     /// Another request has the same key.
-    OtherRequest,
+    RequestIdReused,
     /// So much is remembered of the tenant's requests that there is no room for this one.
     TooManyRequestIds {
         /// The limit, bytes.
         limit: u64,
     },
     /// The answer is longer than what is remembered of a request.
-    AnswerTooLong {
+    ResponseTooLarge {
         /// The limit, bytes.
         limit: u64,
     },
@@ -149,7 +149,7 @@ impl Refusal {
     pub(crate) fn waits_for_sweep(&self) -> bool {
         matches!(
             self,
-            Refusal::StorageQuotaExceeded { expired_waiting: true, .. } | Refusal::KeyCountExceeded { expired_waiting: true, .. }
+            Refusal::StorageQuotaExceeded { sweep_pending: true, .. } | Refusal::KeyCountExceeded { sweep_pending: true, .. }
         )
     }
 }
@@ -161,8 +161,8 @@ choice!("refusal", Refusal {
     4 = KeyTooLong { 1 = limit },
     5 = ValueTooLarge { 1 = limit },
     6 = MetadataTooLarge { 1 = limit },
-    7 = StorageQuotaExceeded { 1 = limit, 2 = used, 3 = wanted, 4 = expired_waiting },
-    8 = KeyCountExceeded { 1 = limit, 2 = expired_waiting },
+    7 = StorageQuotaExceeded { 1 = limit, 2 = used, 3 = required, 4 = sweep_pending },
+    8 = KeyCountExceeded { 1 = limit, 2 = sweep_pending },
     9 = TtlAboveMaximum { 1 = limit_ms },
     10 = TtlTooShort,
     11 = PreconditionFailed { 1 = current },
@@ -175,12 +175,12 @@ choice!("refusal", Refusal {
     18 = KindMismatch { 1 = found },
     19 = OutOfBounds { 1 = value },
     20 = ListTooLong { 1 = limit },
-    21 = NoList,
-    22 = TooMuchAtOnce { 1 = limit },
+    21 = NotAList,
+    22 = WriteTooCostly { 1 = limit },
     23 = TooManyRangeDeletes { 1 = limit },
-    24 = OtherRequest,
+    24 = RequestIdReused,
     25 = TooManyRequestIds { 1 = limit },
-    26 = AnswerTooLong { 1 = limit },
+    26 = ResponseTooLarge { 1 = limit },
     27 = StaleTimestamp { 1 = stored_ms },
     28 = TimestampInFuture { 1 = now_ms },
     29 = TooManyTombstones { 1 = limit },
@@ -188,21 +188,21 @@ choice!("refusal", Refusal {
 
 /// What ends a command before it is done.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub(super) enum ApplyError {
     /// It is refused: it has changed nothing, and its proposer is told.
     Refused(Refusal),
     /// Rows could not be read: the member must restart.
     Store(StoreError),
 }
 
-impl From<Refusal> for Stop {
+impl From<Refusal> for ApplyError {
     fn from(refusal: Refusal) -> Self {
-        Stop::Refused(refusal)
+        ApplyError::Refused(refusal)
     }
 }
 
-impl From<StoreError> for Stop {
+impl From<StoreError> for ApplyError {
     fn from(error: StoreError) -> Self {
-        Stop::Store(error)
+        ApplyError::Store(error)
     }
 }

@@ -6,8 +6,8 @@ use kvfleet_api::{admin::SettingsStatus, tenant::TenantStatus};
 use super::{
     codec::{DecodeError, fields, numbered::choice},
     level::Level,
-    operation::Done,
-    ranges::RangeDeleted,
+    operation::OpResponse,
+    ranges::RangeProgress,
     refusal::Refusal,
 };
 
@@ -21,21 +21,21 @@ pub enum Response {
     /// A write was taken up; what became of each operation, in their order.
     Written {
         /// One each.
-        answers: Vec<Answer>,
+        results: Vec<OpOutcome>,
     },
     /// Nothing of a write was done, because of this part of it.
     NotWritten {
         /// Which.
-        part: Part,
+        part: WritePart,
         /// Why.
         refusal: Refusal,
     },
     /// A check of a write did not hold, and what was to be done then was done.
     Otherwise {
         /// Which check.
-        part: Part,
+        part: WritePart,
         /// One for each of the other operations.
-        answers: Vec<Answer>,
+        results: Vec<OpOutcome>,
     },
     /// A sweep or reap was done.
     Swept {
@@ -47,7 +47,7 @@ pub enum Response {
     /// A tenant's configuration is in force (boxed: it is large and rare).
     Tenant(Box<TenantStatus>),
     /// A tenant was deleted or was not there.
-    TenantGone {
+    TenantDeleted {
         /// Whether it was there.
         existed: bool,
     },
@@ -61,27 +61,27 @@ pub enum Response {
     /// The feature level that is in force.
     Level(Level),
     /// Records that begin with a prefix are absent, and so far removed.
-    RangeDeleted(RangeDeleted),
+    RangeDeleted(RangeProgress),
 }
 
 choice!("answer", Response {
     1 = None,
     2 = Refused(refusal),
-    3 = Written { 1 = answers },
+    3 = Written { 1 = results },
     4 = NotWritten { 1 = part, 2 = refusal },
     5 = Swept { 1 = removed, 2 = more },
     6 = Tenant(status),
-    7 = TenantGone { 1 = existed },
+    7 = TenantDeleted { 1 = existed },
     8 = Settings(status),
     9 = TokenSpent { 1 = member },
     10 = Level(level),
-    11 = Otherwise { 1 = part, 2 = answers },
+    11 = Otherwise { 1 = part, 2 = results },
     12 = RangeDeleted(deleted),
 });
 
 /// A part of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum WritePart {
     /// A check, counted from 0.
     Check(u32),
     /// An operation, counted from 0.
@@ -90,12 +90,12 @@ pub enum Part {
     Otherwise(u32),
 }
 
-choice!("part of a write", Part { 1 = Check(number), 2 = Operation(number), 3 = Otherwise(number) });
+choice!("part of a write", WritePart { 1 = Check(number), 2 = Operation(number), 3 = Otherwise(number) });
 
 /// What became of an operation.
-pub type Answer = Result<Done, Refusal>;
+pub type OpOutcome = Result<OpResponse, Refusal>;
 
-choice!("answer to an operation", Answer { 1 = Ok(done), 2 = Err(refusal) });
+choice!("answer to an operation", OpOutcome { 1 = Ok(done), 2 = Err(refusal) });
 
 impl Response {
     /// The bytes that go over the peer port.
@@ -112,9 +112,9 @@ impl Response {
     }
 
     /// What a write of one operation has done; none when it is refused, or when this is no answer to such a write.
-    pub fn done(&self) -> Option<Done> {
-        let Response::Written { answers } = self else { return None };
-        match answers.as_slice() {
+    pub fn single_result(&self) -> Option<OpResponse> {
+        let Response::Written { results } = self else { return None };
+        match results.as_slice() {
             [Ok(done)] => Some(done.clone()),
             _ => None,
         }
@@ -124,9 +124,9 @@ impl Response {
     ///
     /// # Errors
     /// The refusal, of the write or of its operation; the answer itself when it is none of such a write.
-    pub fn only(self) -> Result<Done, Response> {
+    pub fn into_single(self) -> Result<OpResponse, Response> {
         match self {
-            Response::Written { mut answers } if answers.len() == 1 => answers.remove(0).map_err(Response::Refused),
+            Response::Written { mut results } if results.len() == 1 => results.remove(0).map_err(Response::Refused),
             other => Err(other),
         }
     }

@@ -4,28 +4,28 @@ use std::sync::Arc;
 
 use kvfleet_api::admin::{Settings, SettingsStatus};
 
-use super::{draft::Draft, keys, level::Level, meta::encode_settings, refusal::Refusal, response::Response};
+use super::{batch::Batch, keys, level::Level, meta::encode_settings, refusal::Refusal, response::Response};
 
-/// What is in force of these settings below [`Level::CONTRACT`]: members of an earlier version know no other fields and leave them out of their
+/// What is in force of these settings below [`Level::FULL_API`]: members of an earlier version know no other fields and leave them out of their
 /// rows, and all must have the same.
-fn below_contract(settings: Settings) -> Settings {
-    let usual = Settings::default();
+fn without_new_fields(settings: Settings) -> Settings {
+    let defaults = Settings::default();
     Settings {
-        history_retention_ms: usual.history_retention_ms,
-        tombstone_retention_ms: usual.tombstone_retention_ms,
-        idempotency_retention_ms: usual.idempotency_retention_ms,
-        long_poll_ms: usual.long_poll_ms,
+        history_retention_ms: defaults.history_retention_ms,
+        tombstone_retention_ms: defaults.tombstone_retention_ms,
+        idempotency_retention_ms: defaults.idempotency_retention_ms,
+        long_poll_ms: defaults.long_poll_ms,
         ..settings
     }
 }
 
 /// The generation may not go down; the settings in force again change nothing. The answer says what is in force.
-pub(super) fn put(draft: &mut Draft, settings: Settings) -> Result<Response, Refusal> {
-    let settings = match draft.tables.level < Level::CONTRACT {
-        true => below_contract(settings),
+pub(super) fn put(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
+    let settings = match batch.tables.level < Level::FULL_API {
+        true => without_new_fields(settings),
         false => settings,
     };
-    let stored = &draft.tables.settings;
+    let stored = &batch.tables.settings;
     if settings.generation < stored.settings.generation {
         return Err(Refusal::StaleGeneration {
             field: "generation".to_owned(),
@@ -33,10 +33,10 @@ pub(super) fn put(draft: &mut Draft, settings: Settings) -> Result<Response, Ref
         });
     }
     if stored.revision == 0 || stored.settings != settings {
-        let revision = draft.take_revision();
-        draft.tables.settings = Arc::new(SettingsStatus { revision, settings });
-        let row = encode_settings(&draft.tables.settings);
-        draft.put_meta(keys::SETTINGS, row);
+        let revision = batch.next_revision();
+        batch.tables.settings = Arc::new(SettingsStatus { revision, settings });
+        let row = encode_settings(&batch.tables.settings);
+        batch.put_meta(keys::SETTINGS, row);
     }
-    Ok(Response::Settings(Box::new(SettingsStatus::clone(&draft.tables.settings))))
+    Ok(Response::Settings(Box::new(SettingsStatus::clone(&batch.tables.settings))))
 }

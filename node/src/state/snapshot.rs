@@ -22,12 +22,12 @@
 
 mod error;
 mod frame;
-mod heading;
-mod intake;
+mod header;
+mod receiver;
 mod stream;
 
 pub use error::SnapshotError;
 pub use frame::MAX_FRAME_BYTES;
-pub use heading::{Heading, Origin};
-pub use intake::{Intake, Received};
-pub use stream::Frames;
+pub use header::{Origin, SnapshotHeader};
+pub use receiver::{ReceivedSnapshot, SnapshotReceiver};
+pub use stream::SnapshotStream;

@@ -9,22 +9,22 @@ use kvfleet_api::admin::{Settings, SettingsStatus};
 
 use super::{
     change::ChangeCounts,
-    checkpoint::{CHECKPOINT_ENTRIES, Checkpoint, Checkpoints},
+    checkpoint::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints},
     digest::Digest,
     keys::{self, TenantRow},
     level::Level,
-    meta::{load, load_level, number},
+    meta::{load, load_level, load_number},
     ranges::{RangeDelete, RangeDeletes},
     tenants::{Tenant, TenantId, Tenants},
     tombstone,
-    usage::{Standing, Usage, UsageTable},
+    usage::{QuotaUsage, Usage, UsageTable},
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
 /// For so long a request may be remembered beyond its end, at least: those that end one by one go together.
-const FORGET_TOGETHER_MS: u64 = 1_000;
+const REQUEST_REAP_DELAY_MS: u64 = 1_000;
 /// So much longer than they must a tenant's tombstones are kept, milliseconds: one command removes those of a minute.
-const TOGETHER_MS: u64 = 60_000;
+const TOMBSTONE_REAP_DELAY_MS: u64 = 60_000;
 
 /// The state in memory.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub(super) struct Tables {
     /// The feature level of the group.
     pub(super) level: Level,
     /// The newest level that this program knows: no part of the state, and never below `level`.
-    pub(super) known: Level,
+    pub(super) max_level: Level,
     /// In force.
     pub(super) settings: Arc<SettingsStatus>,
     /// All of them.
@@ -58,30 +58,30 @@ pub(super) struct Tables {
     /// different ones, but each has one up to the clock exactly while expired rows are left uncounted.
     pub(super) next_expiry_ms: u64,
     /// Elements of lists wait to be removed that went at this moment or later.
-    pub(super) gone_lists_ms: Option<u64>,
+    pub(super) deleted_lists_ms: Option<u64>,
     /// No remembered request ends before this moment; none when none is remembered.
-    pub(super) first_request_end_ms: Option<u64>,
+    pub(super) request_expiry_ms: Option<u64>,
     /// Of all records and tenants.
     pub(super) digest: Digest,
     /// Join tokens by number: whom each lets in, and when it ends, Unix milliseconds.
     pub(super) tokens: Arc<BTreeMap<u64, (u64, u64)>>,
     /// How many changes of records this member has applied since it started.
-    pub(super) changes: ChangeCounts,
+    pub(super) change_counts: ChangeCounts,
     /// Where members compare. Only in memory: after a restart there are none until the log reaches the next.
     pub(super) checkpoints: Checkpoints,
 }
 
 impl Tables {
     /// Builds the tables from the rows, unless they are of a newer level than `known`: no row but those that say so is read then.
-    pub(super) fn load(reader: &dyn Reader, known: Level) -> Result<Self, StoreError> {
-        let level = load_level(reader, known)?;
-        let next_tenant = number(reader, keys::NEXT_TENANT)?.unwrap_or(1);
+    pub(super) fn load(reader: &dyn Reader, max_level: Level) -> Result<Self, StoreError> {
+        let level = load_level(reader, max_level)?;
+        let next_tenant = load_number(reader, keys::NEXT_TENANT)?.unwrap_or(1);
         let (tokens,): (Vec<_>,) = load(reader, keys::TOKENS, "the join tokens")?.unwrap_or_default();
         let mut tables = Tables {
             level,
-            known,
-            revision: number(reader, keys::REVISION)?.unwrap_or(0),
-            clock_ms: number(reader, keys::CLOCK)?.unwrap_or(0),
+            max_level,
+            revision: load_number(reader, keys::REVISION)?.unwrap_or(0),
+            clock_ms: load_number(reader, keys::CLOCK)?.unwrap_or(0),
             next_tenant: u32::try_from(next_tenant)
                 .map_err(|_| StoreError::damaged(Keyspace::Meta, "the next tenant's id is too large"))?,
             settings: Arc::new(load(reader, keys::SETTINGS, "settings")?.unwrap_or(SettingsStatus {
@@ -95,15 +95,15 @@ impl Tables {
             expired: 0,
             ttl_counted: Vec::new(),
             next_expiry_ms: 0,
-            gone_lists_ms: first_gone_list(reader)?,
-            first_request_end_ms: first_request_end(reader)?,
+            deleted_lists_ms: first_deleted_list(reader)?,
+            request_expiry_ms: first_request_expiry(reader)?,
             digest: match reader.get(Keyspace::Meta, keys::DIGEST)? {
                 Some(row) => Digest::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Meta, error))?,
                 // Rows from before there was a digest: it follows from them.
-                None => Digest::of_rows(reader)?,
+                None => Digest::from_rows(reader)?,
             },
             tokens: Arc::new(tokens.into_iter().collect()),
-            changes: ChangeCounts::default(),
+            change_counts: ChangeCounts::default(),
             checkpoints: Checkpoints::default(),
         };
         tables.load_tenants(reader)?;
@@ -127,8 +127,8 @@ impl Tables {
     }
 
     /// Notes what the state is after this entry, if members compare there.
-    pub(super) fn pass(&mut self, index: u64) {
-        if index.is_multiple_of(CHECKPOINT_ENTRIES) {
+    pub(super) fn maybe_checkpoint(&mut self, index: u64) {
+        if index.is_multiple_of(CHECKPOINT_INTERVAL) {
             let checkpoint = self.checkpoint(index);
             self.checkpoints.push(checkpoint);
         }
@@ -137,7 +137,7 @@ impl Tables {
     /// What the state is after the entry with this index.
     pub(super) fn checkpoint(&self, index: u64) -> Checkpoint {
         let parts = [
-            self.digest.number().to_be_bytes().as_slice(),
+            self.digest.as_u128().to_be_bytes().as_slice(),
             &self.revision.to_be_bytes(),
             &self.clock_ms.to_be_bytes(),
             &index.to_be_bytes(),
@@ -148,7 +148,7 @@ impl Tables {
         Checkpoint {
             index,
             revision: self.revision,
-            digest: Digest::of_bytes(&parts),
+            digest: Digest::from_bytes(&parts),
         }
     }
 
@@ -186,7 +186,7 @@ impl Tables {
     fn load_expired(&mut self, reader: &dyn Reader) -> Result<(), StoreError> {
         match reader.get(Keyspace::Meta, keys::TTL_COUNTED)? {
             Some(counted) => (self.ttl_counted, self.next_expiry_ms) = (counted.to_vec(), self.clock_ms),
-            None => self.all_counted(),
+            None => self.mark_all_counted(),
         }
         let counted = KeyRange {
             start: Bound::Included(self.ttl_cursor.clone()),
@@ -209,34 +209,34 @@ impl Tables {
     }
 
     /// Every row is counted that is expired at the clock.
-    pub(super) fn all_counted(&mut self) {
+    pub(super) fn mark_all_counted(&mut self) {
         self.ttl_counted = keys::ttl_end(self.clock_ms);
         self.next_expiry_ms = self.next_expiry_ms.max(self.clock_ms + 1);
     }
 
     /// Whether rows wait for `Reap`.
     pub(super) fn reap_due(&self) -> bool {
-        self.gone_lists_ms.is_some() || self.tenants.has_tombstones()
+        self.deleted_lists_ms.is_some() || self.tenants.has_tombstones()
     }
 
     /// Whether requests are remembered longer than they need be. Some time later than at once, so that many go together.
-    pub(super) fn forget_due(&self, now_ms: u64) -> bool {
-        let first = self.first_request_end_ms;
-        first.is_some_and(|first| first.saturating_add(FORGET_TOGETHER_MS) <= now_ms)
+    pub(super) fn reap_requests_due(&self, now_ms: u64) -> bool {
+        let first = self.request_expiry_ms;
+        first.is_some_and(|first| first.saturating_add(REQUEST_REAP_DELAY_MS) <= now_ms)
     }
 
     /// Which tombstones of a tenant are to go: those kept since this moment or before, and more until so many bytes are gone.
-    pub(super) fn tombstones_until(&self, tenant: TenantId) -> Until {
-        let Some(of) = self.tenants.by_id(tenant) else {
-            return Until {
-                moment_ms: u64::MAX,
+    pub(super) fn tombstone_cutoff(&self, tenant: TenantId) -> TombstoneCutoff {
+        let Some(owner) = self.tenants.by_id(tenant) else {
+            return TombstoneCutoff {
+                time_ms: u64::MAX,
                 bytes: u64::MAX,
             };
         };
-        let (has, kept) = (self.usage.get(tenant).tombstones, tombstone::kept(&of.config.limits));
-        let bytes = if has > kept { has - kept + kept / 16 } else { 0 };
-        Until {
-            moment_ms: self.clock_ms.saturating_sub(self.settings.settings.tombstone_retention_ms),
+        let (used, budget) = (self.usage.get(tenant).tombstones, tombstone::budget(&owner.config.limits));
+        let bytes = if used > budget { used - budget + budget / 16 } else { 0 };
+        TombstoneCutoff {
+            time_ms: self.clock_ms.saturating_sub(self.settings.settings.tombstone_retention_ms),
             bytes,
         }
     }
@@ -244,47 +244,47 @@ impl Tables {
     /// Whether some of them wait to be removed. A while later than they could, so that many that come one by one go together.
     pub(super) fn tombstones_due(&self, tenant: TenantId) -> bool {
         let usage = self.usage.get(tenant);
-        let until = self.tombstones_until(tenant);
-        usage.tombstones > 0 && (until.bytes > 0 || usage.tombstones_from_ms.saturating_add(TOGETHER_MS) <= until.moment_ms)
+        let cutoff = self.tombstone_cutoff(tenant);
+        usage.tombstones > 0 && (cutoff.bytes > 0 || usage.tombstones_from_ms.saturating_add(TOMBSTONE_REAP_DELAY_MS) <= cutoff.time_ms)
     }
 
     /// What a tenant has, for its quotas.
-    pub(super) fn standing(&self, tenant: TenantId) -> Standing {
+    pub(super) fn quota_usage(&self, tenant: TenantId) -> QuotaUsage {
         let usage = self.usage.get(tenant);
-        Standing {
+        QuotaUsage {
             bytes: usage.bytes,
-            keys: usage.live(),
+            keys: usage.live_keys(),
             expired: usage.expired,
-            counting: self.counting(),
-            hiding: !self.ranges.of(tenant).is_empty(),
+            has_uncounted: self.has_uncounted(),
+            has_hidden: !self.ranges.of(tenant).is_empty(),
         }
     }
 
     /// Whether rows that are expired at the clock are left uncounted.
-    pub(super) fn counting(&self) -> bool {
+    pub(super) fn has_uncounted(&self) -> bool {
         self.next_expiry_ms <= self.clock_ms
     }
 
     /// The rows that are not counted, up to this moment.
-    pub(super) fn uncounted(&self, moment_ms: u64) -> KeyRange {
-        keys::ttl_until(self.ttl_counted.clone().max(self.ttl_cursor.clone()), moment_ms)
+    pub(super) fn uncounted(&self, time_ms: u64) -> KeyRange {
+        keys::ttl_until(self.ttl_counted.clone().max(self.ttl_cursor.clone()), time_ms)
     }
 }
 
 /// When the first of the remembered requests ends.
-fn first_request_end(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
-    let mut rows = reader.range(Keyspace::Requests, keys::request_ends(0), Direction::Ascending);
-    rows.next().map(|row| Ok(keys::parse_request_end(&row?.0)?.0)).transpose()
+fn first_request_expiry(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
+    let mut rows = reader.range(Keyspace::Requests, keys::request_expiries(0), Direction::Ascending);
+    rows.next().map(|row| Ok(keys::parse_request_expiry(&row?.0)?.0)).transpose()
 }
 
 /// How far the tombstones of a tenant are to go.
-pub(super) struct Until {
-    pub(super) moment_ms: u64,
+pub(super) struct TombstoneCutoff {
+    pub(super) time_ms: u64,
     pub(super) bytes: u64,
 }
 
 /// When the first list went whose elements are there still.
-fn first_gone_list(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
-    let mut rows = reader.range(Keyspace::Elements, keys::gone_lists(0), Direction::Ascending);
-    rows.next().map(|row| Ok(keys::parse_gone_list(&row?.0)?.0)).transpose()
+fn first_deleted_list(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
+    let mut rows = reader.range(Keyspace::Elements, keys::deleted_lists(0), Direction::Ascending);
+    rows.next().map(|row| Ok(keys::parse_deleted_list(&row?.0)?.0)).transpose()
 }

@@ -1,26 +1,26 @@
 //! The state machine over a real fjall store, driven as raft drives it.
 
 mod bounds;
-mod changes;
 mod crash;
+mod disk_full;
 mod elements;
 mod evict;
-mod full;
 mod golden;
+mod idempotency;
 mod level;
-mod lists;
-mod many;
 mod model;
+mod multi_op;
+mod multi_write;
 mod put;
 mod quota;
 mod ranges;
-mod requests;
 mod savepoints;
 mod scan;
 mod snapshot;
 mod tenants;
 mod timestamps;
 mod ttl;
+mod updates;
 mod values;
 
 use std::{path::Path, sync::Arc};
@@ -30,20 +30,20 @@ use kvfleet_api::tenant::{TenantConfig, TenantLimits};
 use kvfleet_identity::ClusterId;
 use tempfile::TempDir;
 
-use super::{draft::Draft, snapshot::Origin, *};
+use super::{batch::Batch, snapshot::Origin, *};
 use crate::storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError};
 
 /// A moment to start from: late enough that nothing underflows.
 const START: u64 = 1_700_000_000_000;
 
 /// Where snapshots are from.
-const OWN: Origin = Origin {
+const ORIGIN: Origin = Origin {
     cluster: ClusterId::from_bytes([7; 16]),
     shard: 3,
 };
 
 /// A machine in a directory of its own, and the log that feeds it.
-struct Shard<S: Store = FjallStore> {
+struct TestShard<S: Store = FjallStore> {
     directory: TempDir,
     machine: Machine<S>,
     views: Views,
@@ -51,14 +51,14 @@ struct Shard<S: Store = FjallStore> {
     now_ms: u64,
 }
 
-impl Shard {
+impl TestShard {
     fn new() -> Self {
-        Shard::open(tempfile::tempdir().unwrap())
+        TestShard::open(tempfile::tempdir().unwrap())
     }
 
     /// A shard with the tenant `acme`, whose id is 1.
-    fn with(limits: TenantLimits) -> Self {
-        let mut shard = Shard::new();
+    fn with_tenant(limits: TenantLimits) -> Self {
+        let mut shard = TestShard::new();
         assert!(matches!(shard.run(put_tenant("acme", limits)), Response::Tenant(_)));
         shard
     }
@@ -66,24 +66,24 @@ impl Shard {
     /// What is in the directory.
     fn open(directory: TempDir) -> Self {
         let store = FjallStore::open(directory.path()).unwrap();
-        Shard::over(store, directory)
+        TestShard::from_store(store, directory)
     }
 
     /// Closes the machine and opens it again from what is on disk.
     fn reopen(self) -> Self {
         let now_ms = self.now_ms;
-        let shard = Shard::open(self.close());
-        Shard { now_ms, ..shard }
+        let shard = TestShard::open(self.close());
+        TestShard { now_ms, ..shard }
     }
 
     /// The same after a row was changed, or removed, behind its back.
-    fn damaged(self, keyspace: Keyspace, key: Vec<u8>, value: Option<Vec<u8>>) -> Self {
+    fn with_damaged_row(self, keyspace: Keyspace, key: Vec<u8>, value: Option<Vec<u8>>) -> Self {
         let directory = self.close();
         let mut store = FjallStore::open(directory.path()).unwrap();
         let value = value.map(Bytes::from);
-        store.write(vec![storage::Write { keyspace, key, value }]).unwrap();
+        store.write(vec![storage::RowWrite { keyspace, key, value }]).unwrap();
         drop(store);
-        Shard::open(directory)
+        TestShard::open(directory)
     }
 
     /// Closes the machine and lists every row.
@@ -92,10 +92,10 @@ impl Shard {
     }
 }
 
-impl<S: Store> Shard<S> {
-    fn over(store: S, directory: TempDir) -> Self {
+impl<S: Store> TestShard<S> {
+    fn from_store(store: S, directory: TempDir) -> Self {
         let (machine, views) = Machine::open(store).unwrap();
-        Shard {
+        TestShard {
             index: machine.applied().map_or(0, |applied| applied.index),
             directory,
             machine,
@@ -110,15 +110,15 @@ impl<S: Store> Shard<S> {
     }
 
     /// The next entry.
-    fn entry(&mut self, command: Command) -> Input {
+    fn entry(&mut self, command: Command) -> CommittedEntry {
         self.index += 1;
         entry(self.index, self.now_ms, command)
     }
 
     /// Each an entry of its own, all of them given at once.
     fn run_all(&mut self, commands: impl IntoIterator<Item = Command>) -> Vec<Response> {
-        let inputs = commands.into_iter().map(|command| self.entry(command)).collect();
-        self.machine.apply(inputs).unwrap().into_iter().map(alone).collect()
+        let entries = commands.into_iter().map(|command| self.entry(command)).collect();
+        self.machine.apply(entries).unwrap().into_iter().map(flatten).collect()
     }
 
     fn run(&mut self, command: Command) -> Response {
@@ -130,17 +130,17 @@ impl<S: Store> Shard<S> {
     }
 
     fn sweep(&mut self, rows: u32) -> Response {
-        let limit = Bound::rows(rows);
+        let limit = WorkLimit::rows(rows);
         self.run(Command::Sweep { limit })
     }
 
     fn reap(&mut self, rows: u32) -> Response {
-        let limit = Bound::rows(rows);
+        let limit = WorkLimit::rows(rows);
         self.run(Command::Reap { limit })
     }
 
-    fn pass(&mut self, milliseconds: u64) {
-        self.now_ms += milliseconds;
+    fn advance(&mut self, ms: u64) {
+        self.now_ms += ms;
     }
 
     fn view(&self) -> Arc<View> {
@@ -148,9 +148,9 @@ impl<S: Store> Shard<S> {
     }
 
     /// A batch that begins here.
-    fn draft(&self) -> Draft {
+    fn new_batch(&self) -> Batch {
         let view = self.view();
-        Draft::new(view.tables.clone(), Arc::clone(&view.reader))
+        Batch::new(view.tables.clone(), Arc::clone(&view.reader))
     }
 
     fn value(&self, key: &str) -> Option<String> {
@@ -159,40 +159,40 @@ impl<S: Store> Shard<S> {
     }
 
     /// When a sweep is due, if that is within the hour.
-    fn due(&self) -> Option<u64> {
+    fn sweep_due(&self) -> Option<u64> {
         self.view().sweep_due(0, self.now_ms + 3_600_000).unwrap()
     }
 
-    fn used(&self) -> (u64, u64) {
+    fn usage(&self) -> (u64, u64) {
         let used = self.view().used(ACME, self.now_ms).unwrap();
         (used.storage, used.keys)
     }
 }
 
 /// A future's outcome, and how often it was polled.
-pub(super) async fn polled<T>(future: impl Future<Output = T>) -> (T, u32) {
+pub(super) async fn count_polls<T>(future: impl Future<Output = T>) -> (T, u32) {
     let mut future = std::pin::pin!(future);
     let mut polls = 0;
-    let outcome = std::future::poll_fn(|context| {
+    let output = std::future::poll_fn(|context| {
         polls += 1;
         future.as_mut().poll(context)
     });
-    (outcome.await, polls)
+    (output.await, polls)
 }
 
 /// A store that writes and reads in ways of its own.
-struct Altered<W, R> {
+struct HookedStore<W, R> {
     store: FjallStore,
     write: W,
     read: R,
 }
 
-impl<W, R> Store for Altered<W, R>
+impl<W, R> Store for HookedStore<W, R>
 where
-    W: FnMut(&mut FjallStore, Vec<storage::Write>) -> Result<(), StoreError> + Send + 'static,
+    W: FnMut(&mut FjallStore, Vec<storage::RowWrite>) -> Result<(), StoreError> + Send + 'static,
     R: Fn(Arc<dyn Reader>) -> Arc<dyn Reader> + Send + 'static,
 {
-    fn write(&mut self, batch: Vec<storage::Write>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<storage::RowWrite>) -> Result<(), StoreError> {
         (self.write)(&mut self.store, batch)
     }
     fn reader(&self) -> Arc<dyn Reader> {
@@ -215,9 +215,9 @@ type Records = Vec<(String, Record)>;
 
 /// Takes whatever comes.
 #[derive(Default)]
-struct Items(Records);
+struct RecordSink(Records);
 
-impl Collect for Items {
+impl PageSink for RecordSink {
     fn add(&mut self, key: &str, record: &Record) -> bool {
         self.0.push((key.to_owned(), record.clone()));
         true
@@ -225,7 +225,7 @@ impl Collect for Items {
 }
 
 /// Limits of a page that only its records reach.
-fn items(items: usize) -> ScanLimits {
+fn max_items(items: usize) -> ScanLimits {
     ScanLimits {
         items,
         rows: 1_000_000,
@@ -241,20 +241,20 @@ fn page(
     limits: ScanLimits,
     now_ms: u64,
 ) -> Result<(Records, Option<String>), StoreError> {
-    let mut items = Items::default();
-    let next = match view.scan(tenant, range, limits, now_ms, &|| true, &mut items)? {
-        Ended::AtTheEnd => None,
-        Ended::After(Reached::Key(last)) => Some(last),
-        ended => panic!("{ended:?}"),
+    let mut sink = RecordSink::default();
+    let next = match view.scan(tenant, range, limits, now_ms, &|| true, &mut sink)? {
+        PageEnd::Complete => None,
+        PageEnd::After(ScanPosition::Key(last)) => Some(last),
+        end => panic!("{end:?}"),
     };
-    Ok((items.0, next))
+    Ok((sink.0, next))
 }
 
 fn dump(directory: &Path) -> Vec<(Keyspace, Vec<u8>, Vec<u8>)> {
-    dump_of(&FjallStore::open(directory).unwrap())
+    dump_store(&FjallStore::open(directory).unwrap())
 }
 
-fn dump_of(store: &FjallStore) -> Vec<(Keyspace, Vec<u8>, Vec<u8>)> {
+fn dump_store(store: &FjallStore) -> Vec<(Keyspace, Vec<u8>, Vec<u8>)> {
     let reader = store.reader();
     let rows = |keyspace| {
         reader
@@ -265,19 +265,19 @@ fn dump_of(store: &FjallStore) -> Vec<(Keyspace, Vec<u8>, Vec<u8>)> {
     Keyspace::ALL.into_iter().flat_map(rows).collect()
 }
 
-fn entry(index: u64, stamp_ms: u64, command: Command) -> Input {
-    Input {
-        id: Applied { term: 1, index },
-        body: Body::Proposal(Proposal { stamp_ms, command }),
+fn entry(index: u64, time_ms: u64, command: Command) -> CommittedEntry {
+    CommittedEntry {
+        id: EntryId { term: 1, index },
+        body: EntryBody::Proposal(Proposal { time_ms, command }),
     }
 }
 
 /// An entry of many writes, each with its stamp.
-fn writes(index: u64, stamped: impl IntoIterator<Item = (u64, Command)>) -> Input {
-    let writes = stamped.into_iter().map(|(stamp_ms, command)| Proposal { stamp_ms, command });
-    Input {
-        id: Applied { term: 1, index },
-        body: Body::Writes(writes.collect()),
+fn multi_write(index: u64, commands: impl IntoIterator<Item = (u64, Command)>) -> CommittedEntry {
+    let writes = commands.into_iter().map(|(time_ms, command)| Proposal { time_ms, command });
+    CommittedEntry {
+        id: EntryId { term: 1, index },
+        body: EntryBody::Writes(writes.collect()),
     }
 }
 
@@ -309,18 +309,18 @@ fn put_config(name: &str, config: TenantConfig) -> Command {
     Command::PutTenant { name, config }
 }
 
-fn release(name: &str, uid: &str) -> Command {
+fn release_tenant(name: &str, uid: &str) -> Command {
     let (name, uid) = (name.to_owned(), uid.to_owned());
     Command::ReleaseTenant { name, uid }
 }
 
-fn remove(name: &str, uid: &str) -> Command {
+fn delete_tenant(name: &str, uid: &str) -> Command {
     let (name, uid) = (name.to_owned(), uid.to_owned());
     Command::DeleteTenant { name, uid }
 }
 
 /// A record without anything that need not be: for `Put { …, ..plain(key, value) }`.
-fn plain(key: &str, value: &str) -> Put {
+fn new_put(key: &str, value: &str) -> Put {
     Put {
         key: key.to_owned(),
         value: Bytes::copy_from_slice(value.as_bytes()),
@@ -333,16 +333,16 @@ fn plain(key: &str, value: &str) -> Put {
 }
 
 fn put(key: &str, value: &str) -> Command {
-    put_to(ACME, plain(key, value))
+    put_to(ACME, new_put(key, value))
 }
 
 fn put_with(key: &str, value: &str, ttl: Ttl, condition: Condition) -> Command {
-    let put = plain(key, value);
+    let put = new_put(key, value);
     put_to(ACME, Put { ttl, condition, ..put })
 }
 
 fn put_to(tenant: TenantId, put: Put) -> Command {
-    Command::one(tenant, Operation::Put(put))
+    Command::single(tenant, Operation::Put(put))
 }
 
 /// Records that expire five seconds after the start, all at once.
@@ -356,7 +356,7 @@ pub(super) fn delete(key: &str) -> Command {
 
 fn delete_if(key: &str, condition: Condition) -> Command {
     let key = key.to_owned();
-    Command::one(ACME, Operation::Delete(Delete { key, condition }))
+    Command::single(ACME, Operation::Delete(Delete { key, condition }))
 }
 
 fn check(key: &str, condition: Condition) -> Check {
@@ -370,34 +370,34 @@ fn sweep_tenant<K: Into<String>>(tenant: TenantId, keys: impl IntoIterator<Item 
 }
 
 fn written(revision: u64, created: bool, expires_at_ms: Option<u64>) -> Response {
-    let written = Written {
+    let written = PutResult {
         revision,
         created,
         expires_at_ms,
     };
     Response::Written {
-        answers: vec![Ok(Done::Put(written))],
+        results: vec![Ok(OpResponse::Put(written))],
     }
 }
 
 fn deleted(revision: Option<u64>) -> Response {
     Response::Written {
-        answers: vec![Ok(Done::Deleted(Deletion { revision }))],
+        results: vec![Ok(OpResponse::Delete(DeleteResult { revision }))],
     }
 }
 
 /// What a write of one record has done, which must not have been refused.
-fn accepted(answer: &Response) -> Written {
-    match answer.done() {
-        Some(Done::Put(written)) => written,
-        _ => panic!("{answer:?}"),
+fn accepted(response: &Response) -> PutResult {
+    match response.single_result() {
+        Some(OpResponse::Put(written)) => written,
+        _ => panic!("{response:?}"),
     }
 }
 
 /// The refusal of a write of one operation reads as that of the whole.
-fn alone(response: Response) -> Response {
-    match response.only() {
-        Ok(done) => Response::Written { answers: vec![Ok(done)] },
+fn flatten(response: Response) -> Response {
+    match response.into_single() {
+        Ok(result) => Response::Written { results: vec![Ok(result)] },
         Err(other) => other,
     }
 }
@@ -411,25 +411,25 @@ fn unmet(current: u64) -> Response {
     refused(Refusal::PreconditionFailed { current })
 }
 
-fn not_written(part: Part, refusal: Refusal) -> Response {
+fn not_written(part: WritePart, refusal: Refusal) -> Response {
     Response::NotWritten { part, refusal }
 }
 
-fn over_storage_quota(limit: u64, used: u64, wanted: u64, expired_waiting: bool) -> Response {
+fn over_storage_quota(limit: u64, used: u64, required: u64, sweep_pending: bool) -> Response {
     refused(Refusal::StorageQuotaExceeded {
         limit,
         used,
-        wanted,
-        expired_waiting,
+        required,
+        sweep_pending,
     })
 }
 
-fn over_key_quota(limit: u64, expired_waiting: bool) -> Response {
-    refused(Refusal::KeyCountExceeded { limit, expired_waiting })
+fn over_key_quota(limit: u64, sweep_pending: bool) -> Response {
+    refused(Refusal::KeyCountExceeded { limit, sweep_pending })
 }
 
 fn range_deleted(revision: u64, deleted: u64, more: bool) -> Response {
-    Response::RangeDeleted(RangeDeleted { revision, deleted, more })
+    Response::RangeDeleted(RangeProgress { revision, deleted, more })
 }
 
 fn swept(removed: u32, more: bool) -> Response {

@@ -20,21 +20,21 @@ pub(super) struct Tombstone {
 message!(Tombstone { 1 = timestamp_ms, 2 = since_ms });
 
 /// What a tombstone has beside its key, which it has twice.
-const BESIDE: u64 = 40;
+const OVERHEAD_BYTES: u64 = 40;
 /// Every tenant may have as many, however small its quota is.
-const LEAST: u64 = 16 << 20;
+const MIN_BUDGET_BYTES: u64 = 16 << 20;
 
 /// What the tombstone of a key counts, bytes.
 pub(super) fn charge(key: &str) -> u64 {
-    2 * key.len() as u64 + BESIDE
+    2 * key.len() as u64 + OVERHEAD_BYTES
 }
 
 /// How many bytes of tombstones a tenant keeps.
-pub(super) fn kept(limits: &TenantLimits) -> u64 {
-    limits.quota_storage.max(LEAST)
+pub(super) fn budget(limits: &TenantLimits) -> u64 {
+    limits.quota_storage.max(MIN_BUDGET_BYTES)
 }
 
 /// How many it has at most until the oldest are removed. Beyond that, deletions that would leave another wait.
-pub(super) fn most(limits: &TenantLimits) -> u64 {
-    kept(limits).saturating_add(kept(limits) / 4)
+pub(super) fn hard_limit(limits: &TenantLimits) -> u64 {
+    budget(limits).saturating_add(budget(limits) / 4)
 }

@@ -14,7 +14,7 @@ use super::{
     tenants::TenantId,
 };
 
-const CHUNK: usize = 64;
+const TENANTS_PER_CHUNK: usize = 64;
 
 /// The counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) struct Usage {
     /// Of these rows, how many are expired at the clock. Follows from the rows of keyspace `ttl`, so it is not stored.
     pub(super) expired: u64,
     /// Bytes of requests that are remembered; no part of the quota.
-    pub(super) remembered: u64,
+    pub(super) request_bytes: u64,
     /// Bytes of tombstones. They are outside the quota.
     pub(super) tombstones: u64,
     /// None of its tombstones is kept since before this moment, Unix milliseconds.
@@ -38,25 +38,25 @@ impl Usage {
     pub(super) fn used(self) -> Used {
         Used {
             storage: self.bytes,
-            keys: self.live(),
+            keys: self.live_keys(),
         }
     }
 
-    pub(super) fn live(self) -> u64 {
+    pub(super) fn live_keys(self) -> u64 {
         self.rows.saturating_sub(self.expired)
     }
 
     pub(super) fn encode(self) -> Bytes {
-        fields::encode(&(self.bytes, self.rows, self.remembered, self.tombstones, self.tombstones_from_ms))
+        fields::encode(&(self.bytes, self.rows, self.request_bytes, self.tombstones, self.tombstones_from_ms))
     }
 
     pub(super) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
-        let (bytes, rows, remembered, tombstones, tombstones_from_ms) = fields::decode("a usage", row)?;
+        let (bytes, rows, request_bytes, tombstones, tombstones_from_ms) = fields::decode("a usage", row)?;
         Ok(Usage {
             bytes,
             rows,
             expired: 0,
-            remembered,
+            request_bytes,
             tombstones,
             tombstones_from_ms,
         })
@@ -75,7 +75,7 @@ pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
 
 /// What a tenant has, as far as it is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct QuotaUsage {
     /// Bytes charged, expired records included until they are swept.
     pub(crate) bytes: u64,
     /// Keys, those not counted that are known to have expired.
@@ -83,14 +83,14 @@ pub(crate) struct Standing {
     /// How many rows are known to be of expired records.
     pub(crate) expired: u64,
     /// Whether there may be more of these.
-    pub(crate) counting: bool,
+    pub(crate) has_uncounted: bool,
     /// Whether a range delete hides records that are counted here until they are removed.
-    pub(crate) hiding: bool,
+    pub(crate) has_hidden: bool,
 }
 
-impl Standing {
+impl QuotaUsage {
     /// Whether that is more than its quotas allow: they were lowered.
-    pub(super) fn is_over(self, limits: &TenantLimits) -> bool {
+    pub(super) fn exceeds(self, limits: &TenantLimits) -> bool {
         self.keys > limits.quota_keys || self.bytes > limits.quota_storage
     }
 }
@@ -98,12 +98,12 @@ impl Standing {
 /// The counters of all tenants. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct UsageTable {
-    chunks: Vec<Arc<[Usage; CHUNK]>>,
+    chunks: Vec<Arc<[Usage; TENANTS_PER_CHUNK]>>,
 }
 
 impl UsageTable {
     pub(super) fn get(&self, tenant: TenantId) -> Usage {
-        let (chunk, offset) = place(tenant);
+        let (chunk, offset) = locate(tenant);
         self.chunks
             .get(chunk)
             .and_then(|chunk| chunk.get(offset))
@@ -114,14 +114,15 @@ impl UsageTable {
     /// Every tenant behind this one that has tombstones, deleted ones too, in the order of their ids.
     pub(super) fn with_tombstones(&self, last: Option<TenantId>) -> impl Iterator<Item = (TenantId, Usage)> {
         let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
-        let named = (0..).map(TenantId).zip(all);
-        named.filter(move |(tenant, usage)| usage.tombstones > 0 && Some(*tenant) > last)
+        let with_ids = (0..).map(TenantId).zip(all);
+        with_ids.filter(move |(tenant, usage)| usage.tombstones > 0 && Some(*tenant) > last)
     }
 
     pub(super) fn change(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {
-        let (chunk, offset) = place(tenant);
+        let (chunk, offset) = locate(tenant);
         if self.chunks.len() <= chunk {
-            self.chunks.resize_with(chunk + 1, || Arc::new([Usage::default(); CHUNK]));
+            self.chunks
+                .resize_with(chunk + 1, || Arc::new([Usage::default(); TENANTS_PER_CHUNK]));
         }
         if let Some(usage) = self.chunks.get_mut(chunk).and_then(|chunk| Arc::make_mut(chunk).get_mut(offset)) {
             change(usage);
@@ -129,9 +130,9 @@ impl UsageTable {
     }
 }
 
-fn place(tenant: TenantId) -> (usize, usize) {
+fn locate(tenant: TenantId) -> (usize, usize) {
     let id = tenant.0 as usize;
-    (id / CHUNK, id % CHUNK)
+    (id / TENANTS_PER_CHUNK, id % TENANTS_PER_CHUNK)
 }
 
 #[cfg(test)]
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_keeps_its_moment() {
+    fn clone_is_unaffected_by_later_changes() {
         let mut table = UsageTable::default();
         table.change(TenantId(200), |usage| usage.bytes = 5);
         let before = table.clone();

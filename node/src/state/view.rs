@@ -4,9 +4,9 @@
 //! before the next: a picture opened at any other time may show parts of a batch. It also keeps old rows from being freed, so it is
 //! held for one request, not longer. Absent by design: waiting for a quorum (`raft`), and access rules (`app`).
 
+pub(super) mod eviction;
 pub(super) mod expired;
-pub(super) mod idle;
-mod many;
+mod get_many;
 pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;
@@ -28,7 +28,7 @@ use super::{
     keys,
     level::Level,
     list::List,
-    meta::{self, Applied},
+    meta::{self, EntryId},
     operation::checks,
     record::{Header, Record},
     refusal::Refusal,
@@ -40,17 +40,17 @@ use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 /// The state at one moment.
 #[derive(Clone)]
 pub struct View {
-    pub(super) applied: Option<Applied>,
-    pub(super) membership: Option<(Applied, Bytes)>,
+    pub(super) applied: Option<EntryId>,
+    pub(super) membership: Option<(EntryId, Bytes)>,
     pub(super) tables: Tables,
     pub(super) reader: Arc<dyn Reader>,
 }
 
 impl View {
     /// What the rows say, unless they are of a newer level than `known`.
-    pub(super) fn load(reader: Arc<dyn Reader>, known: Level) -> Result<Self, StoreError> {
+    pub(super) fn load(reader: Arc<dyn Reader>, max_level: Level) -> Result<Self, StoreError> {
         Ok(View {
-            tables: Tables::load(reader.as_ref(), known)?,
+            tables: Tables::load(reader.as_ref(), max_level)?,
             applied: meta::load(reader.as_ref(), keys::APPLIED, "a place in the log")?,
             membership: meta::load(reader.as_ref(), keys::MEMBERSHIP, "a membership")?,
             reader,
@@ -58,19 +58,19 @@ impl View {
     }
 
     /// The same view over other rows.
-    pub(super) fn over(&self, reader: impl FnOnce(Arc<dyn Reader>) -> Arc<dyn Reader>) -> Self {
+    pub(super) fn with_reader(&self, reader: impl FnOnce(Arc<dyn Reader>) -> Arc<dyn Reader>) -> Self {
         let mut view = self.clone();
         view.reader = reader(view.reader);
         view
     }
 
     /// The last entry that it contains.
-    pub fn applied(&self) -> Option<Applied> {
+    pub fn applied(&self) -> Option<EntryId> {
         self.applied
     }
 
     /// The last membership that it contains, in raft's own encoding.
-    pub fn membership(&self) -> Option<(Applied, Bytes)> {
+    pub fn membership(&self) -> Option<(EntryId, Bytes)> {
         self.membership.clone()
     }
 
@@ -87,8 +87,8 @@ impl View {
     }
 
     /// How many changes of records this member has applied since it started.
-    pub fn changes(&self) -> ChangeCounts {
-        self.tables.changes
+    pub fn change_counts(&self) -> ChangeCounts {
+        self.tables.change_counts
     }
 
     /// Reads every header and compares the digest of what is there with the digest that was kept. Large values are not read: they are
@@ -97,18 +97,18 @@ impl View {
     /// # Errors
     /// [`StoreError::Digest`] when they differ, [`StoreError::Read`] when a row cannot be read.
     pub fn scrub(&self) -> Result<(), StoreError> {
-        let found = Digest::of_rows(self.reader.as_ref())?;
-        self.compare(found)
+        let found = Digest::from_rows(self.reader.as_ref())?;
+        self.verify_digest(found)
     }
 
-    pub(super) fn compare(&self, found: Digest) -> Result<(), StoreError> {
-        let kept = self.tables.digest;
-        if found == kept {
+    pub(super) fn verify_digest(&self, found: Digest) -> Result<(), StoreError> {
+        let expected = self.tables.digest;
+        if found == expected {
             return Ok(());
         }
-        Err(StoreError::Digest {
+        Err(StoreError::DigestMismatch {
             found: found.to_string(),
-            kept: kept.to_string(),
+            expected: expected.to_string(),
         })
     }
 
@@ -128,7 +128,7 @@ impl View {
     }
 
     /// The last stamp that it contains, Unix milliseconds.
-    pub fn stamp_ms(&self) -> u64 {
+    pub fn clock_ms(&self) -> u64 {
         self.tables.clock_ms
     }
 
@@ -154,22 +154,22 @@ impl View {
 
     /// What a tenant may send; none when there is no such tenant, and below the level at which every member counts. From memory.
     pub fn rate_limit(&self, tenant: TenantId) -> Option<&RateLimit> {
-        let tenant = self.tables.tenants.by_id(tenant).filter(|_| self.level() >= Level::CONTRACT)?;
+        let tenant = self.tables.tenants.by_id(tenant).filter(|_| self.level() >= Level::FULL_API)?;
         Some(&tenant.config.limits.rate_limit)
     }
 
-    /// All tenants by name, released ones too; their usage as of [`View::stamp_ms`]. From memory.
+    /// All tenants by name, released ones too; their usage as of [`View::clock_ms`]. From memory.
     pub fn tenants(&self) -> Vec<TenantStatus> {
         self.tables.tenants.iter().map(|tenant| self.status(tenant)).collect()
     }
 
     /// How many tenants are served, released ones not counted. From memory, without copying them.
-    pub fn served_tenants(&self) -> usize {
+    pub fn active_tenants(&self) -> usize {
         let tenants = self.tables.tenants.iter();
         tenants.filter(|tenant| tenant.state == TenantState::Active).count()
     }
 
-    /// One tenant; its usage as of [`View::stamp_ms`]. From memory.
+    /// One tenant; its usage as of [`View::clock_ms`]. From memory.
     pub fn tenant_status(&self, name: &str) -> Option<TenantStatus> {
         self.tables.tenants.by_name(name).map(|tenant| self.status(tenant))
     }
@@ -186,12 +186,12 @@ impl View {
         if self.tables.tenants.by_id(tenant).is_none() {
             return Ok(None);
         }
-        let place = keys::record(tenant, key);
-        let Some(row) = self.reader.get(Keyspace::Records, &place)? else {
+        let row_key = keys::record(tenant, key);
+        let Some(row) = self.reader.get(Keyspace::Records, &row_key)? else {
             return Ok(None);
         };
-        let header = self.shown(tenant, key, &row, now_ms)?;
-        header.map(|header| self.whole(&place, header)).transpose()
+        let header = self.visible_header(tenant, key, &row, now_ms)?;
+        header.map(|header| self.load_record(&row_key, header)).transpose()
     }
 
     /// As [`View::get`], from memory: none when the store must be asked. Never blocks.
@@ -199,46 +199,46 @@ impl View {
     /// # Errors
     /// [`StoreError::Damaged`].
     #[allow(clippy::option_option)] // Not known, known to be absent, known.
-    pub fn recall(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<Option<Option<Record>>, StoreError> {
+    pub fn get_cached(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<Option<Option<Record>>, StoreError> {
         if self.tables.tenants.by_id(tenant).is_none() {
             return Ok(Some(None));
         }
-        let place = keys::record(tenant, key);
-        let row = match self.reader.recall(Keyspace::Records, &place) {
+        let row_key = keys::record(tenant, key);
+        let row = match self.reader.get_cached(Keyspace::Records, &row_key) {
             None => return Ok(None),
             Some(None) => return Ok(Some(None)),
             Some(Some(row)) => row,
         };
-        let Some(header) = self.shown(tenant, key, &row, now_ms)? else {
+        let Some(header) = self.visible_header(tenant, key, &row, now_ms)? else {
             return Ok(Some(None));
         };
         if header.long_list().is_some() {
             return Ok(None);
         }
-        if !header.is_apart() {
-            return Ok(Some(Some(header.with(None))));
+        if !header.is_separate() {
+            return Ok(Some(Some(header.into_record(None))));
         }
         // A value that is not the one that was written is in memory too, once it was read: reading it again tells the damage.
-        let value = self.reader.recall(Keyspace::Values, &place).flatten();
-        let value = value.filter(|value| header.refuse(Some(value)).is_none());
-        Ok(value.map(|value| Some(header.with(Some(value)))))
+        let value = self.reader.get_cached(Keyspace::Values, &row_key).flatten();
+        let value = value.filter(|value| header.value_mismatch(Some(value)).is_none());
+        Ok(value.map(|value| Some(header.into_record(Some(value)))))
     }
 
     /// The header of a record, expired, hidden or not: what a write of this key takes the place of. Blocks.
     ///
     /// # Errors
     /// Those of the store.
-    pub(super) fn stored(&self, tenant: TenantId, key: &str) -> Result<Option<Header>, StoreError> {
+    pub(super) fn raw_header(&self, tenant: TenantId, key: &str) -> Result<Option<Header>, StoreError> {
         let row = self.reader.get(Keyspace::Records, &keys::record(tenant, key))?;
         row.map(|row| Header::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Records, error)))
             .transpose()
     }
 
     /// The header in the row of this key, if a reader may see the record.
-    fn shown(&self, tenant: TenantId, key: &str, row: &Bytes, now_ms: u64) -> Result<Option<Header>, StoreError> {
+    fn visible_header(&self, tenant: TenantId, key: &str, row: &Bytes, now_ms: u64) -> Result<Option<Header>, StoreError> {
         let header = Header::decode(row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
-        let seen = !header.is_expired(self.moment(now_ms)) && !self.is_hidden(tenant, key, &header);
-        Ok(Some(header).filter(|_| seen))
+        let visible = !header.is_expired(self.effective_time(now_ms)) && !self.is_hidden(tenant, key, &header);
+        Ok(Some(header).filter(|_| visible))
     }
 
     /// Whether a range delete hides the record.
@@ -247,31 +247,31 @@ impl View {
     }
 
     /// The record with its value. A value that lies apart is read, and is the one that was written, or damage.
-    fn whole(&self, key: &[u8], header: Header) -> Result<Record, StoreError> {
+    fn load_record(&self, key: &[u8], header: Header) -> Result<Record, StoreError> {
         if let Some(list) = header.long_list() {
             let value = self.elements(keys::parse_record(key)?.0, list)?;
-            return Ok(header.with(Some(value)));
+            return Ok(header.into_record(Some(value)));
         }
-        if !header.is_apart() {
-            return Ok(header.with(None));
+        if !header.is_separate() {
+            return Ok(header.into_record(None));
         }
         let value = self.reader.get(Keyspace::Values, key)?;
-        match header.refuse(value.as_deref()) {
-            None => Ok(header.with(value)),
+        match header.value_mismatch(value.as_deref()) {
+            None => Ok(header.into_record(value)),
             Some(reason) => Err(StoreError::damaged(Keyspace::Values, reason)),
         }
     }
 
     /// All elements of a list that has rows of its own, as a JSON array.
     fn elements(&self, tenant: TenantId, list: &List) -> Result<Bytes, StoreError> {
-        let Some(rows) = list.rows() else { return Ok(list.short()) };
-        let places = keys::elements_between(tenant, rows.list, (rows.first, rows.end));
-        let found = self.reader.range(Keyspace::Elements, places, Direction::Ascending);
-        let numbered = found.map(|row| {
+        let Some(rows) = list.rows() else { return Ok(list.inline_json()) };
+        let range = keys::elements_between(tenant, rows.id, (rows.first, rows.end));
+        let found = self.reader.range(Keyspace::Elements, range, Direction::Ascending);
+        let indexed = found.map(|row| {
             let (key, text) = row?;
-            Ok((keys::parse_place(&key)?, text))
+            Ok((keys::parse_element_index(&key)?, text))
         });
-        list.assemble(numbered)?
+        list.assemble(indexed)?
             .map_err(|reason| StoreError::damaged(Keyspace::Elements, reason))
     }
 
@@ -280,17 +280,17 @@ impl View {
     /// # Errors
     /// Those of the store.
     pub fn used(&self, tenant: TenantId, now_ms: u64) -> Result<Used, StoreError> {
-        let standing = self.standing_at(tenant, now_ms)?;
+        let usage = self.quota_usage_at(tenant, now_ms)?;
         Ok(Used {
-            storage: standing.bytes,
-            keys: standing.keys,
+            storage: usage.bytes,
+            keys: usage.keys,
         })
     }
 
     /// What the state machine would say of the tenant's quotas to one more record of so many bytes, as far as this view and its memory
     /// tell: what would be replaced is not known. Costs nothing.
-    pub(crate) fn has_room(&self, tenant: &Tenant, charge: u64) -> Result<(), Refusal> {
-        checks::quota(&tenant.config.limits, self.standing(tenant.id), None, charge)
+    pub(crate) fn check_quota(&self, tenant: &Tenant, charge: u64) -> Result<(), Refusal> {
+        checks::quota(&tenant.config.limits, self.quota_usage(tenant.id), None, charge)
     }
 
     /// Before this moment, Unix milliseconds, no sweep is due. One that has passed means that one may be due, and [`View::sweep_due`] looks.
@@ -309,12 +309,12 @@ impl View {
     }
 
     /// Whether remembered requests wait for `Reap` at this moment.
-    pub fn forget_due(&self, now_ms: u64) -> bool {
-        self.tables.forget_due(self.moment(now_ms))
+    pub fn reap_requests_due(&self, now_ms: u64) -> bool {
+        self.tables.reap_requests_due(self.effective_time(now_ms))
     }
 
     /// What has expired in the log stays expired: a reader's clock behind the view's does not bring it back.
-    fn moment(&self, now_ms: u64) -> u64 {
+    fn effective_time(&self, now_ms: u64) -> u64 {
         now_ms.max(self.tables.clock_ms)
     }
 }

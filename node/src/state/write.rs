@@ -9,16 +9,16 @@ use std::{collections::HashSet, sync::Arc};
 use kvfleet_api::tenant::TenantLimits;
 
 use super::{
+    batch::Batch,
     codec::numbered::message,
-    draft::Draft,
     level::Level,
     operation::{
         Operation,
         checks::{self, Condition},
     },
-    refusal::{Refusal, Stop},
+    refusal::{ApplyError, Refusal},
     request_id::RequestId,
-    response::{Part, Response},
+    response::{Response, WritePart},
     tenants::{Tenant, TenantId},
 };
 
@@ -74,15 +74,15 @@ message!(Check { 1 = key, 2 = condition });
 
 impl Write {
     /// How many checks and operations are done at most in one write: every member, and every write behind it, waits while it is applied.
-    pub const PARTS: usize = 10_000;
+    pub const MAX_PARTS: usize = 10_000;
 
     /// How many records it may remove at most to make room for what it writes …
-    pub const VICTIMS: usize = Draft::VICTIMS;
+    pub const MAX_VICTIMS: usize = Batch::MAX_VICTIMS;
     /// … and how long their keys may be together: every member logs them.
-    pub const VICTIM_BYTES: usize = 1 << 20;
+    pub const MAX_VICTIM_BYTES: usize = 1 << 20;
 
     /// Of one operation.
-    pub fn one(tenant: TenantId, operation: Operation) -> Self {
+    pub fn single(tenant: TenantId, operation: Operation) -> Self {
         Write {
             tenant,
             request: None,
@@ -96,8 +96,8 @@ impl Write {
 
     /// Every operation that it may do.
     pub(crate) fn all_operations(&self) -> impl Iterator<Item = &Operation> {
-        let other = self.otherwise.iter().flat_map(|otherwise| &otherwise.operations);
-        self.operations.iter().chain(other)
+        let fallback = self.otherwise.iter().flat_map(|otherwise| &otherwise.operations);
+        self.operations.iter().chain(fallback)
     }
 
     /// Every record that it names. None of them makes room for it.
@@ -109,56 +109,58 @@ impl Write {
     /// Takes the records out that may be removed for it.
     fn take_victims(&mut self) -> Vec<String> {
         let mut victims = std::mem::take(&mut self.victims);
-        victims.truncate(Write::VICTIMS);
+        victims.truncate(Write::MAX_VICTIMS);
         if !victims.is_empty() {
-            let own: HashSet<&str> = self.keys().collect();
-            victims.retain(|victim| !own.contains(victim.as_str()));
+            let own_keys: HashSet<&str> = self.keys().collect();
+            victims.retain(|victim| !own_keys.contains(victim.as_str()));
         }
         victims
     }
 
     /// The first operation that has a part above the tenant's limits, whatever is stored. Of one that is not done as a whole only if there is
     /// nothing else to do: its other operations are done.
-    pub(crate) fn too_large(&self, limits: &TenantLimits) -> Option<(Part, Refusal)> {
+    pub(crate) fn find_oversized(&self, limits: &TenantLimits) -> Option<(WritePart, Refusal)> {
         if !self.all_or_nothing && self.operations.len() > 1 {
             return None;
         }
-        let refused = |operation: &Operation| operation.sizes(limits).err();
-        let number = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let mut numbered = self.operations.iter().map(refused).enumerate();
-        numbered.find_map(|(at, refusal)| Some((Part::Operation(number(at)), refusal?)))
+        let check_sizes = |operation: &Operation| operation.check_sizes(limits).err();
+        let to_u32 = |to_u32: usize| u32::try_from(to_u32).unwrap_or(u32::MAX);
+        let mut numbered = self.operations.iter().map(check_sizes).enumerate();
+        numbered.find_map(|(index, refusal)| Some((WritePart::Operation(to_u32(index)), refusal?)))
     }
 
     /// The feature level that it needs.
     pub(super) fn level(&self) -> Level {
-        let of_operations = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
+        let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
-            Level::CONTRACT
+            Level::FULL_API
         } else {
-            of_operations
+            required
         }
     }
 
-    pub(super) fn apply(mut self, draft: &mut Draft, now_ms: u64) -> Result<Response, Stop> {
-        let tenant = draft.tables.tenants.by_id(self.tenant).ok_or(Refusal::TenantUnknown)?;
+    pub(super) fn apply(mut self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
+        let tenant = batch.tables.tenants.by_id(self.tenant).ok_or(Refusal::TenantUnknown)?;
         checks::writable(tenant)?;
         let tenant = Arc::clone(tenant);
-        draft.begin_write();
+        batch.begin_write();
         let Some(request) = self.request.take() else {
-            return self.run(draft, now_ms, &tenant);
+            return self.run(batch, now_ms, &tenant);
         };
-        let first = self
+        let first_key = self
             .operations
             .first()
-            .filter(|_| request.shows_record)
-            .map(|first| first.key().to_owned());
-        request.once(draft, now_ms, &tenant, first.as_deref(), |draft| self.run(draft, now_ms, &tenant))
+            .filter(|_| request.returns_record)
+            .map(|first_key| first_key.key().to_owned());
+        request.apply_once(batch, now_ms, &tenant, first_key.as_deref(), |batch| {
+            self.run(batch, now_ms, &tenant)
+        })
     }
 
-    fn run(mut self, draft: &mut Draft, now_ms: u64, tenant: &Tenant) -> Result<Response, Stop> {
-        let other = self.otherwise.as_ref().map_or(0, |otherwise| otherwise.operations.len());
-        if self.checks.len() + self.operations.len().max(other) > Write::PARTS {
-            let limit = Write::PARTS as u64;
+    fn run(mut self, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<Response, ApplyError> {
+        let otherwise_len = self.otherwise.as_ref().map_or(0, |otherwise| otherwise.operations.len());
+        if self.checks.len() + self.operations.len().max(otherwise_len) > Write::MAX_PARTS {
+            let limit = Write::MAX_PARTS as u64;
             return Err(Refusal::TooManyOperations { limit }.into());
         }
         let victims = if tenant.config.limits.evicts() {
@@ -166,23 +168,23 @@ impl Write {
         } else {
             Vec::new()
         };
-        let is_step = !victims.is_empty() && self.keys().next().is_none();
-        draft.offer_victims(victims);
-        if is_step {
-            draft.shrink(tenant, now_ms)?;
+        let is_shrink = !victims.is_empty() && self.keys().next().is_none();
+        batch.set_victims(victims);
+        if is_shrink {
+            batch.shrink(tenant, now_ms)?;
         }
-        for (number, check) in (0..).zip(&self.checks) {
-            if let Err(refusal) = refused(check.look(draft, now_ms, tenant))? {
-                let part = Part::Check(number);
+        for (index, check) in (0..).zip(&self.checks) {
+            if let Err(refusal) = split_refusal(check.evaluate(batch, now_ms, tenant))? {
+                let part = WritePart::Check(index);
                 return match self.otherwise {
                     None => Ok(Response::NotWritten { part, refusal }),
-                    Some(Otherwise { operations }) => Ok(match whole(operations, draft, now_ms, tenant)? {
-                        Response::Written { answers } => Response::Otherwise { part, answers },
+                    Some(Otherwise { operations }) => Ok(match apply_atomic(operations, batch, now_ms, tenant)? {
+                        Response::Written { results } => Response::Otherwise { part, results },
                         Response::NotWritten {
-                            part: Part::Operation(number),
+                            part: WritePart::Operation(index),
                             refusal,
                         } => Response::NotWritten {
-                            part: Part::Otherwise(number),
+                            part: WritePart::Otherwise(index),
                             refusal,
                         },
                         refused => refused,
@@ -191,75 +193,78 @@ impl Write {
             }
         }
         if self.all_or_nothing {
-            whole(self.operations, draft, now_ms, tenant)
+            apply_atomic(self.operations, batch, now_ms, tenant)
         } else {
-            each(self.operations, draft, now_ms, tenant)
+            apply_each(self.operations, batch, now_ms, tenant)
         }
     }
 }
 
 impl Check {
-    fn look(&self, draft: &mut Draft, now_ms: u64, tenant: &Tenant) -> Result<(), Stop> {
-        let record = draft.record(tenant.id, &self.key)?.filter(|record| !record.is_expired(now_ms));
+    fn evaluate(&self, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<(), ApplyError> {
+        let record = batch.record(tenant.id, &self.key)?.filter(|record| !record.is_expired(now_ms));
         Ok(checks::condition(self.condition, record.map(|record| record.revision))?)
     }
 }
 
 /// Every operation by itself.
-fn each(operations: Vec<Operation>, draft: &mut Draft, now_ms: u64, tenant: &Tenant) -> Result<Response, Stop> {
-    let mut answers = Vec::with_capacity(operations.len());
-    let is_one = operations.len() == 1;
+fn apply_each(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<Response, ApplyError> {
+    let mut results = Vec::with_capacity(operations.len());
+    let is_single = operations.len() == 1;
     for operation in operations {
         // What was evicted for an operation comes back when it is refused all the same.
-        let answer = if let Err(refusal) = draft.check_cost() {
+        let result = if let Err(refusal) = batch.check_cost() {
             Err(refusal)
-        } else if operation.decides_first() && !draft.may_evict() {
-            refused(operation.apply(draft, now_ms, tenant))?
+        } else if operation.validates_first() && !batch.may_evict() {
+            split_refusal(operation.apply(batch, now_ms, tenant))?
         } else {
-            attempt(draft, |draft| operation.apply(draft, now_ms, tenant))?
+            with_savepoint(batch, |batch| operation.apply(batch, now_ms, tenant))?
         };
-        answers.push(answer.map(|done| if is_one { done } else { done.short() }));
+        results.push(result.map(|response| if is_single { response } else { response.compact() }));
     }
-    Ok(Response::Written { answers })
+    Ok(Response::Written { results })
 }
 
 /// All operations, or none.
-fn whole(operations: Vec<Operation>, draft: &mut Draft, now_ms: u64, tenant: &Tenant) -> Result<Response, Stop> {
-    let mut answers = Vec::with_capacity(operations.len());
-    let all = |draft: &mut Draft| {
-        let is_one = operations.len() == 1;
+fn apply_atomic(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<Response, ApplyError> {
+    let mut results = Vec::with_capacity(operations.len());
+    let apply_all = |batch: &mut Batch| {
+        let is_single = operations.len() == 1;
         for operation in operations {
-            draft.check_cost()?;
-            let done = operation.apply(draft, now_ms, tenant)?;
-            answers.push(Ok(if is_one { done } else { done.short() }));
+            batch.check_cost()?;
+            let response = operation.apply(batch, now_ms, tenant)?;
+            results.push(Ok(if is_single { response } else { response.compact() }));
         }
         Ok(())
     };
-    Ok(match attempt(draft, all)? {
-        Ok(()) => Response::Written { answers },
+    Ok(match with_savepoint(batch, apply_all)? {
+        Ok(()) => Response::Written { results },
         Err(refusal) => Response::NotWritten {
-            part: Part::Operation(u32::try_from(answers.len()).unwrap_or(u32::MAX)),
+            part: WritePart::Operation(u32::try_from(results.len()).unwrap_or(u32::MAX)),
             refusal,
         },
     })
 }
 
 /// What is refused half way is as if it had not begun.
-pub(super) fn attempt<T>(draft: &mut Draft, run: impl FnOnce(&mut Draft) -> Result<T, Stop>) -> Result<Result<T, Refusal>, Stop> {
-    let before = draft.mark();
-    let outcome = refused(run(draft))?;
+pub(super) fn with_savepoint<T>(
+    batch: &mut Batch,
+    run: impl FnOnce(&mut Batch) -> Result<T, ApplyError>,
+) -> Result<Result<T, Refusal>, ApplyError> {
+    let savepoint = batch.savepoint();
+    let outcome = split_refusal(run(batch))?;
     match outcome {
-        Ok(_) => draft.keep(before),
-        Err(_) => draft.roll_back(before),
+        Ok(_) => batch.release(savepoint),
+        Err(_) => batch.roll_back(savepoint),
     }
     Ok(outcome)
 }
 
 /// A refusal apart from what ends the member.
-fn refused<T>(outcome: Result<T, Stop>) -> Result<Result<T, Refusal>, Stop> {
+fn split_refusal<T>(outcome: Result<T, ApplyError>) -> Result<Result<T, Refusal>, ApplyError> {
     match outcome {
-        Ok(done) => Ok(Ok(done)),
-        Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
-        Err(store @ Stop::Store(_)) => Err(store),
+        Ok(response) => Ok(Ok(response)),
+        Err(ApplyError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(store @ ApplyError::Store(_)) => Err(store),
     }
 }

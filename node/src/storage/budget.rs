@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_that_cannot_hold_the_journal_is_all_reserve() {
+    fn file_system_too_small_for_the_journal_is_all_reserve() {
         assert_eq!(VolumeBudget::new(Some(55 * MIB)).reserve_bytes(|| 0), 55 * MIB);
     }
 }

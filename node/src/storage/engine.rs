@@ -18,12 +18,12 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
     tree_usage::TreeUsage,
 };
-use crate::runtime::descriptors::Shares;
+use crate::runtime::descriptors::FdBudget;
 
 /// Beyond it a read goes to the files' pages. It is no bound on resident memory when values are large.
 const BLOCK_CACHE_BYTES: u64 = 16 << 20;
 /// However few processors there are: a single worker waits for room in the queue that it alone empties, for good. Of several the first only
-/// flushes, and spins while all others compact; so one flushes and two compact. What is left of the danger: [`super::flush_watch`].
+/// flushes, and spins while all others compact; so one flushes and two compact. What is left of the danger: [`super::flush_monitor`].
 pub(super) const WORKER_THREADS: usize = 3;
 const _: () = assert!(WORKER_THREADS >= 2, "a single worker can wait for itself");
 /// Size at which fjall starts a new journal file. It is not configurable, and a file is deleted only as a whole.
@@ -53,7 +53,7 @@ impl Engine {
             .cache_size(BLOCK_CACHE_BYTES)
             .max_journaling_size(JOURNAL_BYTES)
             .worker_threads(WORKER_THREADS)
-            .max_cached_files(Some(Shares::now().store))
+            .max_cached_files(Some(FdBudget::current().store))
             .open()
             .map_err(StoreError::open(directory))?;
         let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);

@@ -51,12 +51,12 @@ pub enum StoreError {
         reason: String,
     },
     /// The rows are not those that were written.
-    #[error("the rows have digest {found}, and {kept} was written with them: the disk has changed them; replace this member")]
-    Digest {
+    #[error("the rows have digest {found}, and {expected} was written with them: the disk has changed them; replace this member")]
+    DigestMismatch {
         /// Of what is there.
         found: String,
         /// What was kept.
-        kept: String,
+        expected: String,
     },
     /// The rows have an older format, and the start-up did not migrate them.
     #[error("the state store has format {found} and was not migrated: keep the directory, and start the kvnode that wrote it")]
@@ -73,16 +73,18 @@ pub enum StoreError {
         supported: u64,
     },
     /// Its members use what this program does not know.
-    #[error("this data is of feature level {found}, this program knows up to {known}: run kvnode of a version that knows level {found}")]
+    #[error(
+        "this data is of feature level {found}, this program knows up to {supported}: run kvnode of a version that knows level {found}"
+    )]
     NewerLevel {
         /// What was found.
         found: u32,
         /// The newest known.
-        known: u32,
+        supported: u32,
     },
     /// The file system refused.
     #[error("state store: cannot {action} {}", path.display())]
-    Files {
+    Io {
         /// What was tried.
         action: &'static str,
         /// On what.
@@ -92,7 +94,7 @@ pub enum StoreError {
     },
     /// `CURRENT` names no directory.
     #[error("state store: {} names `{found}`, which is no directory of ours; restore it from the directories beside it", path.display())]
-    BadPointer {
+    BadCurrentFile {
         /// The pointer file.
         path: PathBuf,
         /// Its content.
@@ -100,13 +102,13 @@ pub enum StoreError {
     },
     /// Rows that another member sent are not what they were said to be.
     #[error("the received rows are refused: {reason}")]
-    Received {
+    BadSnapshot {
         /// What was found.
         reason: String,
     },
     /// This store has no place for another one.
     #[error("the state store stands alone: nothing can take its place")]
-    Alone,
+    NotReplaceable,
     /// The state machine has stopped and let go of its files.
     #[error("the state store is closed: this member is shutting down, ask another")]
     Closed,
@@ -123,7 +125,7 @@ pub fn is_full(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(error) = error.downcast_ref::<io::Error>()
-            && (matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) || descriptors::ran_out(error))
+            && (matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) || descriptors::is_exhausted(error))
         {
             return true;
         }
@@ -182,7 +184,7 @@ impl StoreError {
     /// Whether the rows cannot be trusted any more.
     pub fn is_damage(&self) -> bool {
         match self {
-            StoreError::Damaged { .. } | StoreError::Digest { .. } | StoreError::BadPointer { .. } => true,
+            StoreError::Damaged { .. } | StoreError::DigestMismatch { .. } | StoreError::BadCurrentFile { .. } => true,
             StoreError::Open { source, .. } | StoreError::Read { source, .. } => is_engine_damage(source),
             // A write or an fsync that failed says nothing about what was there.
             _ => false,

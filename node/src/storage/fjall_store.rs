@@ -12,28 +12,28 @@ use bytes::Bytes;
 use fjall::{PersistMode, Readable};
 
 use super::{
-    calls::Calls,
     engine::{BatchSnapshot, Engine},
     error::StoreError,
-    flush_watch::FlushWatch,
-    free_space::{Space, space},
+    flush_monitor::FlushMonitor,
+    free_space::{FsSpace, fs_space},
+    io_tracker::IoTracker,
     keyspace::Keyspace,
     open_keyspaces::OpenKeyspaces,
     row_cache::RowCache,
-    store::{Direction, KeyRange, NoReader, Reader, Row, Rows, Store, Stores, Write},
+    store::{Direction, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager},
 };
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
     /// None while it is opened again, and after that has failed.
-    opened: Option<Opened>,
+    opened: Option<OpenDatabase>,
     directory: PathBuf,
-    stores: Option<Arc<dyn Stores<Store = FjallStore>>>,
-    calls: Arc<Calls>,
-    flushes: FlushWatch,
+    manager: Option<Arc<dyn StoreManager<Store = FjallStore>>>,
+    tracker: Arc<IoTracker>,
+    monitor: FlushMonitor,
 }
 
-struct Opened {
+struct OpenDatabase {
     snapshot: BatchSnapshot,
     engine: Arc<Engine>,
     cache: Arc<RowCache>,
@@ -50,36 +50,36 @@ impl FjallStore {
     /// fsync fails.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
         let mut store = FjallStore {
-            opened: Some(Opened::new(directory)?),
+            opened: Some(OpenDatabase::new(directory)?),
             directory: directory.to_owned(),
-            stores: None,
-            calls: Arc::default(),
-            flushes: FlushWatch::default(),
+            manager: None,
+            tracker: Arc::default(),
+            monitor: FlushMonitor::default(),
         };
-        store.show_flushes();
+        store.attach_monitor();
         store.persist()?;
         Ok(store)
     }
 
     /// As one of several sets, which have one watch.
-    pub(super) fn among(self, stores: Arc<dyn Stores<Store = FjallStore>>, flushes: FlushWatch) -> Self {
+    pub(super) fn with_manager(self, manager: Arc<dyn StoreManager<Store = FjallStore>>, monitor: FlushMonitor) -> Self {
         let store = FjallStore {
-            flushes,
-            stores: Some(stores),
+            monitor,
+            manager: Some(manager),
             ..self
         };
-        store.show_flushes();
+        store.attach_monitor();
         store
     }
 
     /// The watch over its engine, and over that of each store that takes its place.
-    pub fn flushes(&self) -> FlushWatch {
-        self.flushes.clone()
+    pub fn flush_monitor(&self) -> FlushMonitor {
+        self.monitor.clone()
     }
 
-    fn show_flushes(&self) {
+    fn attach_monitor(&self) {
         if let Some(opened) = &self.opened {
-            self.flushes.follow(&opened.engine);
+            self.monitor.attach(&opened.engine);
         }
     }
 
@@ -92,15 +92,15 @@ impl FjallStore {
         Ok(self.opened()?.engine.keyspaces.get(keyspace))
     }
 
-    fn opened(&self) -> Result<&Opened, StoreError> {
+    fn opened(&self) -> Result<&OpenDatabase, StoreError> {
         self.opened.as_ref().ok_or(StoreError::Reopening)
     }
 }
 
-impl Opened {
+impl OpenDatabase {
     fn new(directory: &Path) -> Result<Self, StoreError> {
         let engine = Arc::new(Engine::open(directory)?);
-        Ok(Opened {
+        Ok(OpenDatabase {
             snapshot: engine.latest(),
             engine,
             cache: Arc::new(RowCache::new()),
@@ -123,14 +123,14 @@ impl Opened {
 }
 
 impl Store for FjallStore {
-    fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
         let rows = batch.len();
         let opened = self.opened.as_mut().ok_or(StoreError::Reopening)?;
         let engine = &opened.engine;
         // `Buffer` hands the batch to the operating system: a killed process loses nothing, and an fsync per batch is not paid.
         let mut pending = engine.database.batch().durability(Some(PersistMode::Buffer));
         let (mut written, mut deleted) = (0, Vec::new());
-        for Write { keyspace, key, value } in &batch {
+        for RowWrite { keyspace, key, value } in &batch {
             let tree = engine.keyspaces.get(*keyspace);
             written += key.len() + value.as_ref().map_or(0, Bytes::len);
             match value {
@@ -145,17 +145,17 @@ impl Store for FjallStore {
         // behind, which may take many seconds.
         let (before, visible) = (engine.database.visible_seqno(), engine.database.clone());
         let committed = self
-            .calls
-            .until(move || visible.visible_seqno() > before, || engine.commit(pending));
+            .tracker
+            .track_until(move || visible.visible_seqno() > before, || engine.commit(pending));
         opened.snapshot = committed.map_err(|source| StoreError::Write { rows, source })?;
         engine.written_bytes.fetch_add(written as u64, Ordering::Relaxed);
         for (keyspace, bytes) in deleted {
             engine.deleted_bytes.get(keyspace).fetch_add(bytes, Ordering::Relaxed);
         }
-        let Opened { cache, batch: number, .. } = opened;
+        let OpenDatabase { cache, batch: number, .. } = opened;
         *number += 1;
-        for Write { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
-            cache.written(*keyspace, key, value.as_ref(), *number);
+        for RowWrite { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
+            cache.on_write(*keyspace, key, value.as_ref(), *number);
         }
         Ok(())
     }
@@ -168,7 +168,7 @@ impl Store for FjallStore {
                 cache: Arc::clone(&opened.cache),
                 batch: opened.batch,
             }),
-            None => Arc::new(NoReader),
+            None => Arc::new(ReopeningReader),
         }
     }
 
@@ -177,15 +177,15 @@ impl Store for FjallStore {
         persisted.map_err(|source| StoreError::Persist { source })
     }
 
-    fn counted_by(&mut self, calls: &Arc<Calls>) {
-        self.calls = Arc::clone(calls);
+    fn set_io_tracker(&mut self, tracker: &Arc<IoTracker>) {
+        self.tracker = Arc::clone(tracker);
     }
 
     fn reopen(&mut self) -> Result<(), StoreError> {
         // fjall locks its directory, against this process too.
         self.opened = None;
-        self.opened = Some(Opened::new(&self.directory)?);
-        self.show_flushes();
+        self.opened = Some(OpenDatabase::new(&self.directory)?);
+        self.attach_monitor();
         let persisted = self.persist();
         if persisted.is_err() {
             self.opened = None;
@@ -193,8 +193,8 @@ impl Store for FjallStore {
         persisted
     }
 
-    fn space(&self) -> Option<Space> {
-        space(&self.directory).ok()
+    fn space(&self) -> Option<FsSpace> {
+        fs_space(&self.directory).ok()
     }
 
     fn disk_bytes(&self) -> Result<u64, StoreError> {
@@ -202,8 +202,8 @@ impl Store for FjallStore {
         bytes.map_err(|source| StoreError::Read { keyspace: "all", source })
     }
 
-    fn stores(&self) -> Option<Arc<dyn Stores<Store = Self>>> {
-        self.stores.clone()
+    fn manager(&self) -> Option<Arc<dyn StoreManager<Store = Self>>> {
+        self.manager.clone()
     }
 
     fn retire(self) {
@@ -224,18 +224,18 @@ struct FjallReader {
 
 impl Reader for FjallReader {
     fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if let Some(known) = self.recall(keyspace, key) {
-            return Ok(known);
+        if let Some(cached) = self.get_cached(keyspace, key) {
+            return Ok(cached);
         }
         let found = self.snapshot.load().get(self.keyspaces.get(keyspace), key);
         let row = found.map_err(StoreError::read(keyspace))?.map(Bytes::from_owner);
         if keyspace.options().cached {
-            self.cache.found(keyspace, key, row.as_ref(), self.batch);
+            self.cache.on_read(keyspace, key, row.as_ref(), self.batch);
         }
         Ok(row)
     }
 
-    fn recall(&self, keyspace: Keyspace, key: &[u8]) -> Option<Option<Bytes>> {
+    fn get_cached(&self, keyspace: Keyspace, key: &[u8]) -> Option<Option<Bytes>> {
         if keyspace.options().cached {
             self.cache.get(keyspace, key, self.batch)
         } else {
@@ -274,9 +274,9 @@ mod tests {
 
     /// A single worker can wait for itself, and `taskset -c 0`, or a pod with less than two processors, must not make it one.
     #[test]
-    fn the_engine_has_more_than_one_worker_however_few_processors_there_are() {
+    fn engine_has_several_workers_on_any_cpu_count() {
         let directory = tempfile::tempdir().unwrap();
-        let named = || {
+        let worker_count = || {
             let tasks = std::fs::read_dir("/proc/self/task").unwrap();
             let names = tasks
                 .flatten()
@@ -285,7 +285,7 @@ mod tests {
         };
         // Other tests' engines come and go meanwhile, but none of them has less.
         let store = FjallStore::open(directory.path()).unwrap();
-        assert!(named() >= WORKER_THREADS);
+        assert!(worker_count() >= WORKER_THREADS);
         drop(store);
     }
 }

@@ -4,7 +4,7 @@ use std::{io, path::Path};
 
 /// A file system as a process without privileges sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Space {
+pub struct FsSpace {
     /// Its size, bytes.
     pub total: u64,
     /// What can still be written, bytes.
@@ -15,24 +15,24 @@ pub struct Space {
 ///
 /// # Errors
 /// When the path is gone, or the file system does not answer.
-pub fn space(path: &Path) -> io::Result<Space> {
-    let found = rustix::fs::statvfs(path)?;
-    Ok(Space {
-        total: found.f_blocks.saturating_mul(found.f_frsize),
-        free: found.f_bavail.saturating_mul(found.f_frsize),
+pub fn fs_space(path: &Path) -> io::Result<FsSpace> {
+    let stats = rustix::fs::statvfs(path)?;
+    Ok(FsSpace {
+        total: stats.f_blocks.saturating_mul(stats.f_frsize),
+        free: stats.f_bavail.saturating_mul(stats.f_frsize),
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::space;
+    use super::fs_space;
 
     #[test]
-    fn a_file_system_has_no_more_room_than_size() {
+    fn free_space_does_not_exceed_total() {
         let directory = tempfile::tempdir().expect("a directory");
-        let found = space(directory.path()).expect("a file system");
-        assert!(found.total > 0 && found.free <= found.total, "{found:?}");
-        let error = space(&directory.path().join("absent")).expect_err("no such path");
+        let stats = fs_space(directory.path()).expect("a file system");
+        assert!(stats.total > 0 && stats.free <= stats.total, "{stats:?}");
+        let error = fs_space(&directory.path().join("absent")).expect_err("no such path");
         assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
     }
 }

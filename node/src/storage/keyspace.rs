@@ -5,26 +5,26 @@
 
 /// What the engine is told about a keyspace.
 #[derive(Clone, Copy)]
-pub(super) struct Options {
+pub(super) struct KeyspaceOptions {
     /// When its memtable is flushed.
     pub(super) memtable_bytes: u64,
     /// Values from this size live outside the tree, so that a compaction does not copy them; none: all rows are in the tree.
-    pub(super) separate_from_bytes: Option<u32>,
+    pub(super) blob_threshold: Option<u32>,
     /// Whether rows that were read or written lately are kept in memory of our own.
     pub(super) cached: bool,
 }
 
-impl Options {
+impl KeyspaceOptions {
     /// Whether rows may be much larger than their keys.
     pub(super) fn has_large_rows(self) -> bool {
-        self.cached || self.separate_from_bytes.is_some()
+        self.cached || self.blob_threshold.is_some()
     }
 }
 
 /// As most of them are. Larger memtables hold more memory, smaller ones stall more often. A small volume lowers the limits.
-const USUAL: Options = Options {
+const DEFAULTS: KeyspaceOptions = KeyspaceOptions {
     memtable_bytes: 8 << 20,
-    separate_from_bytes: None,
+    blob_threshold: None,
     cached: false,
 };
 
@@ -68,28 +68,28 @@ macro_rules! keyspaces {
 
 keyspaces! {
     /// What there is one of: applied, revision, clock, …; written in every batch.
-    Meta, 0, "meta", USUAL;
+    Meta, 0, "meta", DEFAULTS;
     /// Tenants' configurations, and what is left of deleted ones. Rarely written.
-    Tenants, 1, "tenants", Options { memtable_bytes: 4 << 20, ..USUAL };
+    Tenants, 1, "tenants", KeyspaceOptions { memtable_bytes: 4 << 20, ..DEFAULTS };
     /// Counters per tenant.
-    Usage, 2, "usage", Options { memtable_bytes: 6 << 20, ..USUAL };
+    Usage, 2, "usage", KeyspaceOptions { memtable_bytes: 6 << 20, ..DEFAULTS };
     /// The records: all of them but large values. Every batch writes much to it.
-    Records, 3, "records", Options { memtable_bytes: 16 << 20, cached: true, ..USUAL };
+    Records, 3, "records", KeyspaceOptions { memtable_bytes: 16 << 20, cached: true, ..DEFAULTS };
     /// Records that expire, by the moment of expiry.
-    Ttl, 4, "ttl", USUAL;
+    Ttl, 4, "ttl", DEFAULTS;
     /// Large values, by the keys of their records. The border to them is far above this size.
-    Values, 5, "values", Options { separate_from_bytes: Some(1), cached: true, ..USUAL };
+    Values, 5, "values", KeyspaceOptions { blob_threshold: Some(1), cached: true, ..DEFAULTS };
     /// Elements of long lists, about a kilobyte to a row; and lists that are gone, until their elements are.
-    Elements, 6, "elements", Options { separate_from_bytes: Some(2 << 10), ..USUAL };
+    Elements, 6, "elements", KeyspaceOptions { blob_threshold: Some(2 << 10), ..DEFAULTS };
     /// Requests that may be sent again, with their answers, and until when each is remembered.
-    Requests, 7, "requests", Options { memtable_bytes: 4 << 20, separate_from_bytes: Some(4 << 10), ..USUAL };
+    Requests, 7, "requests", KeyspaceOptions { memtable_bytes: 4 << 20, blob_threshold: Some(4 << 10), ..DEFAULTS };
     /// What is left of records that had a client's timestamp. Most stores have none.
-    Tombstones, 8, "tombstones", Options { memtable_bytes: 2 << 20, ..USUAL };
+    Tombstones, 8, "tombstones", KeyspaceOptions { memtable_bytes: 2 << 20, ..DEFAULTS };
 }
 
 impl Keyspace {
     /// The keyspace that has this code; none when a newer program has made it.
-    pub fn of_code(code: u8) -> Option<Self> {
+    pub fn from_code(code: u8) -> Option<Self> {
         Keyspace::ALL.into_iter().find(|keyspace| keyspace.code() == code)
     }
 }
@@ -137,7 +137,7 @@ mod tests {
 
     /// Golden: the names are on disk, the codes in snapshots and digests.
     #[test]
-    fn names_and_codes_stay_and_codes_ascend() {
+    fn names_and_codes_are_stable_and_ascending() {
         let list: Vec<_> = Keyspace::ALL.map(|keyspace| (keyspace.code(), keyspace.name())).into();
         let golden = [
             (0, "meta"),
@@ -152,10 +152,10 @@ mod tests {
         ];
         assert_eq!(list, golden);
         assert!(list.is_sorted_by_key(|(code, _)| *code));
-        for (at, keyspace) in Keyspace::ALL.into_iter().enumerate() {
-            assert_eq!(keyspace as usize, at);
-            assert_eq!(Keyspace::of_code(keyspace.code()), Some(keyspace));
+        for (index, keyspace) in Keyspace::ALL.into_iter().enumerate() {
+            assert_eq!(keyspace as usize, index);
+            assert_eq!(Keyspace::from_code(keyspace.code()), Some(keyspace));
         }
-        assert_eq!(Keyspace::of_code(9), None);
+        assert_eq!(Keyspace::from_code(9), None);
     }
 }

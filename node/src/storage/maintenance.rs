@@ -16,7 +16,7 @@ use std::{
 };
 
 use self::{flusher::Flusher, reclaimer::Reclaimer};
-use super::{budget::VolumeBudget, engine::Engine, flush_watch::FlushWatch, free_space::space, reclaim::Limits};
+use super::{budget::VolumeBudget, engine::Engine, flush_monitor::FlushMonitor, free_space::fs_space, reclaim::CompactionLimits};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The flusher's interval on a small volume, which a second of writes can fill.
@@ -31,8 +31,8 @@ const AMPLIFICATION_WHEN_FULL: u64 = 64;
 /// Maintenance of the store in use. Clones share their state.
 #[derive(Clone)]
 pub struct Maintenance {
-    stores: FlushWatch,
-    room_bytes: Arc<AtomicU64>,
+    monitor: FlushMonitor,
+    available_bytes: Arc<AtomicU64>,
 }
 
 /// Stops the maintenance threads when dropped. A running compaction is finished first.
@@ -46,21 +46,21 @@ impl Drop for MaintenanceGuard {
 
 impl Maintenance {
     /// Maintains the store that `stores` follows.
-    pub fn new(stores: FlushWatch) -> Self {
+    pub fn new(monitor: FlushMonitor) -> Self {
         Maintenance {
-            stores,
-            room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+            monitor,
+            available_bytes: Arc::new(AtomicU64::new(u64::MAX)),
         }
     }
 
     /// Sets the free bytes above the reserve.
-    pub fn set_room(&self, bytes: u64) {
-        self.room_bytes.store(bytes, Ordering::Relaxed);
+    pub fn set_available_bytes(&self, bytes: u64) {
+        self.available_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Disk space that the engine still needs for the data that it has, bytes. May block while the disk hangs.
     pub fn headroom_bytes(&self) -> u64 {
-        self.stores.engine().map_or(0, |engine| engine.headroom_bytes())
+        self.monitor.engine().map_or(0, |engine| engine.headroom_bytes())
     }
 
     /// Starts the threads.
@@ -71,7 +71,7 @@ impl Maintenance {
         let guard = MaintenanceGuard(Arc::default());
         let mut flusher = Flusher::new(Instant::now());
         self.spawn("store-flusher", &guard, move |engine| {
-            let budget = VolumeBudget::new(space(&engine.directory).ok().map(|space| space.total));
+            let budget = VolumeBudget::new(fs_space(&engine.directory).ok().map(|space| space.total));
             flusher.run(engine, budget, Instant::now())?;
             Ok(if budget.is_small() { SMALL_VOLUME_INTERVAL } else { INTERVAL })
         })?;
@@ -91,10 +91,10 @@ impl Maintenance {
         guard: &MaintenanceGuard,
         mut run: impl FnMut(&Engine) -> fjall::Result<Duration> + Send + 'static,
     ) -> std::io::Result<()> {
-        let (stores, stopped) = (self.stores.clone(), Arc::clone(&guard.0));
+        let (monitor, stopped) = (self.monitor.clone(), Arc::clone(&guard.0));
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
-                let pause = stores.engine().map_or(Ok(INTERVAL), |engine| run(&engine));
+                let pause = monitor.engine().map_or(Ok(INTERVAL), |engine| run(&engine));
                 std::thread::sleep(pause.unwrap_or_else(|error| {
                     tracing::warn!(%error, thread = name, "maintenance of the storage engine failed and will be retried");
                     ERROR_BACKOFF
@@ -105,19 +105,19 @@ impl Maintenance {
     }
 
     /// The limits for compacting `engine`; none once another store has replaced it.
-    fn limits(&self, engine: &Engine) -> Option<Limits> {
-        self.stores.engine().filter(|current| std::ptr::eq(&**current, engine))?;
-        let space = space(&engine.directory).ok()?;
-        let room = self.room_bytes.load(Ordering::Relaxed).min(space.free);
+    fn limits(&self, engine: &Engine) -> Option<CompactionLimits> {
+        self.monitor.engine().filter(|current| std::ptr::eq(&**current, engine))?;
+        let space = fs_space(&engine.directory).ok()?;
+        let available = self.available_bytes.load(Ordering::Relaxed).min(space.free);
         // Only a volume that is nearly full lends its reserve: using it makes the member refuse writes.
-        Some(if room < space.total / 20 {
-            Limits {
+        Some(if available < space.total / 20 {
+            CompactionLimits {
                 spare_bytes: space.free,
                 amplification: AMPLIFICATION_WHEN_FULL,
             }
         } else {
-            Limits {
-                spare_bytes: room,
+            CompactionLimits {
+                spare_bytes: available,
                 amplification: AMPLIFICATION,
             }
         })

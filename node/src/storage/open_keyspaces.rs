@@ -23,7 +23,7 @@ pub(super) struct Memtable {
     /// Whose.
     pub(super) keyspace: &'static str,
     /// Which: another one once it was handed to a flush.
-    pub(super) number: u64,
+    pub(super) id: u64,
     /// What it holds.
     pub(super) bytes: u64,
     /// What it may hold.
@@ -31,12 +31,12 @@ pub(super) struct Memtable {
 }
 
 /// The directory of a database. Retired, it is removed when nothing reads from it any more.
-struct Home {
+struct DatabaseDir {
     directory: PathBuf,
     retired: AtomicBool,
 }
 
-impl Drop for Home {
+impl Drop for DatabaseDir {
     fn drop(&mut self) {
         if !self.retired.load(Ordering::Acquire) {
             return;
@@ -52,7 +52,7 @@ impl Drop for Home {
 pub(super) struct OpenKeyspaces {
     handles: PerKeyspace<fjall::Keyspace>,
     // Last, so that it goes when the files are closed.
-    home: Home,
+    dir: DatabaseDir,
 }
 
 impl OpenKeyspaces {
@@ -69,7 +69,7 @@ impl OpenKeyspaces {
         })?;
         Ok(OpenKeyspaces {
             handles,
-            home: Home {
+            dir: DatabaseDir {
                 directory: directory.to_owned(),
                 retired: AtomicBool::new(false),
             },
@@ -78,7 +78,7 @@ impl OpenKeyspaces {
 
     /// Another database has taken its place: its files go when nothing reads from them any more.
     pub(super) fn retire(&self) {
-        self.home.retired.store(true, Ordering::Release);
+        self.dir.retired.store(true, Ordering::Release);
     }
 
     /// The memtables that are written to.
@@ -87,7 +87,7 @@ impl OpenKeyspaces {
             let active = self.get(keyspace).tree.active_memtable();
             Memtable {
                 keyspace: keyspace.name(),
-                number: active.id(),
+                id: active.id(),
                 bytes: active.size(),
                 limit: keyspace.options().memtable_bytes,
             }
@@ -108,5 +108,5 @@ fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
         .max_memtable_size(options.memtable_bytes)
         .expect_point_read_hits(true);
     let separated = |from| KvSeparationOptions::default().separation_threshold(from);
-    base.with_kv_separation(options.separate_from_bytes.map(separated))
+    base.with_kv_separation(options.blob_threshold.map(separated))
 }

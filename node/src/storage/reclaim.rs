@@ -10,7 +10,7 @@ use fjall::{AbstractTree as _, compaction::Leveled};
 use super::{
     engine::Engine,
     keyspace::Keyspace,
-    tree_usage::{BlobUsage, StaleFile, TreeUsage, blob_file_of},
+    tree_usage::{BlobUsage, StaleBlobFile, TreeUsage, blob_file_of},
 };
 
 const MIB: u64 = 1 << 20;
@@ -22,18 +22,18 @@ const MAX_FULL_COMPACTION_BYTES: u64 = 512 * MIB;
 const MAX_BLOB_ROUNDS: usize = 32;
 /// lsm-tree's leveled strategy merges at most 50 times its table size in one step. The rest is a margin for the upper level.
 const TABLES_PER_STEP: u64 = 64;
-const FLUSH_POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Bounds of the next compaction.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
+pub(super) struct CompactionLimits {
     /// Disk space that it may take before it frees any.
     pub(super) spare_bytes: u64,
     /// Table bytes that may be rewritten for each byte that is freed.
     pub(super) amplification: u64,
 }
 
-impl Limits {
+impl CompactionLimits {
     /// Whether freeing `gain` bytes justifies a compaction of `keyspace`.
     pub(super) fn is_worth(self, gain: u64, keyspace: &fjall::Keyspace) -> bool {
         gain >= MIN_GAIN_BYTES && gain.saturating_mul(self.amplification) >= TreeUsage::of(keyspace).table_bytes
@@ -46,14 +46,14 @@ impl Limits {
 }
 
 /// Compactions of one keyspace. Every method blocks.
-pub(super) struct Reclaim<'a> {
+pub(super) struct Compactor<'a> {
     pub(super) engine: &'a Engine,
     pub(super) keyspace: Keyspace,
     /// Returns the current limits, or none when the work must stop.
-    pub(super) limits: &'a dyn Fn() -> Option<Limits>,
+    pub(super) limits: &'a dyn Fn() -> Option<CompactionLimits>,
 }
 
-impl Reclaim<'_> {
+impl Compactor<'_> {
     fn tree(&self) -> &fjall::Keyspace {
         self.engine.keyspaces.get(self.keyspace)
     }
@@ -65,15 +65,15 @@ impl Reclaim<'_> {
         // Under load the queue may never be empty, but it holds at most four memtables, and is flushed in order.
         while self.engine.is_flushing(self.keyspace) && self.tree().tree.active_memtable().id() <= id + 5 && (self.limits)().is_some() {
             self.engine.database.persist(fjall::PersistMode::Buffer)?;
-            std::thread::sleep(FLUSH_POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     /// Merges the tombstones with the rows that they hide, then frees those rows' blobs. Returns false, and leaves the deleted bytes
     /// counted, if no compaction was possible.
-    pub(super) fn deleted_rows(&self) -> fjall::Result<bool> {
-        Ok(self.merge()? && self.stale_blobs()?)
+    pub(super) fn reclaim_deleted(&self) -> fjall::Result<bool> {
+        Ok(self.merge()? && self.reclaim_blobs()?)
     }
 
     fn merge(&self) -> fjall::Result<bool> {
@@ -105,7 +105,7 @@ impl Reclaim<'_> {
     }
 
     /// Runs full compactions while each frees enough blob files. Returns false if a reader prevented one.
-    pub(super) fn stale_blobs(&self) -> fjall::Result<bool> {
+    pub(super) fn reclaim_blobs(&self) -> fjall::Result<bool> {
         for _ in 0..MAX_BLOB_ROUNDS {
             let Some(limits) = (self.limits)() else { break };
             let (blobs, stale) = (BlobUsage::of(self.tree())?, self.tree().fragmented_blob_bytes());
@@ -117,7 +117,7 @@ impl Reclaim<'_> {
             } else {
                 // The engine never rewrites the last three stale files, which may have 64 MiB each.
                 let mut spare = limits.spare_bytes / 2;
-                let fits = |file: &StaleFile| spare.checked_sub(file.live_bytes).inspect(|left| spare = *left).is_some();
+                let fits = |file: &StaleBlobFile| spare.checked_sub(file.live_bytes).inspect(|left| spare = *left).is_some();
                 let files: Vec<_> = blobs.remaining.into_iter().take(3).filter(fits).collect();
                 if !limits.is_worth(files.iter().map(|file| file.unused_bytes).sum(), self.tree()) {
                     break;
@@ -135,7 +135,7 @@ impl Reclaim<'_> {
     }
 
     /// Writes the live values of `files` again, so that the next compaction finds these files unused.
-    fn evacuate(&self, files: &[StaleFile]) -> fjall::Result<()> {
+    fn evacuate(&self, files: &[StaleBlobFile]) -> fjall::Result<()> {
         let version = self.tree().tree.current_version();
         for table in version.iter_tables() {
             for row in table.scan()? {
@@ -189,7 +189,7 @@ impl Reclaim<'_> {
         self.engine.delete_obsolete_files()?;
         let resume = Instant::now() + started.elapsed();
         while Instant::now() < resume && (self.limits)().is_some() {
-            std::thread::sleep(FLUSH_POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(true)
     }

@@ -17,19 +17,19 @@ use quick_cache::{Equivalent, Weighter, unsync::Cache};
 use super::keyspace::Keyspace;
 
 /// All rows together, their keys and what it costs to hold them included.
-const BYTES: u64 = 48 << 20;
+const CAPACITY_BYTES: u64 = 48 << 20;
 /// A larger row is not kept: it would push out many small ones, and reading it costs more than the way to it.
-const LARGEST: usize = 32 << 10;
+const MAX_ROW_BYTES: usize = 32 << 10;
 /// What a row costs beside its bytes: two allocations, and its place in the table.
-const OVERHEAD: u64 = 144;
+const ROW_OVERHEAD_BYTES: u64 = 144;
 /// Readers on as many threads rarely meet.
 const SHARDS: usize = 16;
 /// A guess, for the first allocation only.
-const USUAL_ROW: u64 = 512;
+const TYPICAL_ROW_BYTES: u64 = 512;
 
 /// What is known of one row.
 #[derive(Clone)]
-struct Known {
+struct CachedRow {
     /// None: there is no such row.
     row: Option<Bytes>,
     /// From which batch on.
@@ -38,38 +38,38 @@ struct Known {
 
 /// Which row.
 #[derive(PartialEq, Eq, Hash)]
-struct Place {
+struct CacheKey {
     keyspace: Keyspace,
     /// Shares one buffer with the row, which saves a read of a cold cache line per lookup.
     key: Bytes,
 }
 
-/// The same, not yet owned. Its fields are hashed as those of [`Place`] are.
+/// The same, not yet owned. Its fields are hashed as those of [`CacheKey`] are.
 #[derive(Clone, Copy, Hash)]
-struct Sought<'a> {
+struct KeyRef<'a> {
     keyspace: Keyspace,
     key: &'a [u8],
 }
 
-impl Equivalent<Place> for Sought<'_> {
-    fn equivalent(&self, place: &Place) -> bool {
-        self.keyspace == place.keyspace && self.key == place.key.as_ref()
+impl Equivalent<CacheKey> for KeyRef<'_> {
+    fn equivalent(&self, cache_key: &CacheKey) -> bool {
+        self.keyspace == cache_key.keyspace && self.key == cache_key.key.as_ref()
     }
 }
 
 #[derive(Clone)]
-struct Weight;
+struct RowWeighter;
 
-impl Weighter<Place, Known> for Weight {
-    fn weight(&self, place: &Place, known: &Known) -> u64 {
-        (place.key.len() + known.row.as_ref().map_or(0, Bytes::len)) as u64 + OVERHEAD
+impl Weighter<CacheKey, CachedRow> for RowWeighter {
+    fn weight(&self, cache_key: &CacheKey, cached: &CachedRow) -> u64 {
+        (cache_key.key.len() + cached.row.as_ref().map_or(0, Bytes::len)) as u64 + ROW_OVERHEAD_BYTES
     }
 }
 
 struct Shard {
-    rows: Cache<Place, Known, Weight>,
+    rows: Cache<CacheKey, CachedRow, RowWeighter>,
     /// The last batch that changed anything here.
-    changed: u64,
+    last_write: u64,
 }
 
 /// The cache of the keyspaces that have one.
@@ -80,10 +80,10 @@ pub(super) struct RowCache {
 
 impl RowCache {
     pub(super) fn new() -> Self {
-        let share = BYTES / SHARDS as u64;
+        let share = CAPACITY_BYTES / SHARDS as u64;
         let shard = || Shard {
-            rows: Cache::with_weighter(usize::try_from(share / USUAL_ROW).unwrap_or(1), share, Weight),
-            changed: 0,
+            rows: Cache::with_weighter(usize::try_from(share / TYPICAL_ROW_BYTES).unwrap_or(1), share, RowWeighter),
+            last_write: 0,
         };
         RowCache {
             shards: std::iter::repeat_with(|| Mutex::new(shard())).take(SHARDS).collect(),
@@ -93,57 +93,57 @@ impl RowCache {
 
     /// The row as of batch `at`; none when the cache does not know.
     #[allow(clippy::option_option)] // Not known, known to be absent, known.
-    pub(super) fn get(&self, keyspace: Keyspace, key: &[u8], at: u64) -> Option<Option<Bytes>> {
-        let sought = Sought { keyspace, key };
-        let shard = self.shard(sought);
+    pub(super) fn get(&self, keyspace: Keyspace, key: &[u8], batch: u64) -> Option<Option<Bytes>> {
+        let lookup = KeyRef { keyspace, key };
+        let shard = self.shard(lookup);
         shard
             .rows
-            .get(&sought)
-            .filter(|known| known.since <= at)
-            .map(|known| known.row.clone())
+            .get(&lookup)
+            .filter(|cached| cached.since <= batch)
+            .map(|cached| cached.row.clone())
     }
 
     /// Takes what a reader of batch `at` found.
-    pub(super) fn found(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, at: u64) {
-        let sought = Sought { keyspace, key };
-        let mut shard = self.shard(sought);
-        if at >= shard.changed {
-            keep(&mut shard, sought, row, at);
+    pub(super) fn on_read(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
+        let lookup = KeyRef { keyspace, key };
+        let mut shard = self.shard(lookup);
+        if batch >= shard.last_write {
+            update(&mut shard, lookup, row, batch);
         }
     }
 
     /// Takes a row that batch `batch` wrote. Called when the batch is in the store, and before any reader reads as of it.
-    pub(super) fn written(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
-        let sought = Sought { keyspace, key };
-        let mut shard = self.shard(sought);
-        shard.changed = batch;
-        keep(&mut shard, sought, row, batch);
+    pub(super) fn on_write(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
+        let lookup = KeyRef { keyspace, key };
+        let mut shard = self.shard(lookup);
+        shard.last_write = batch;
+        update(&mut shard, lookup, row, batch);
     }
 
-    fn shard(&self, sought: Sought<'_>) -> MutexGuard<'_, Shard> {
-        let at = self.hasher.hash_one(sought) as usize % SHARDS;
-        let shard = self.shards.get(at).expect("the remainder is below the number of shards");
+    fn shard(&self, lookup: KeyRef<'_>) -> MutexGuard<'_, Shard> {
+        let index = self.hasher.hash_one(lookup) as usize % SHARDS;
+        let shard = self.shards.get(index).expect("the remainder is below the number of shards");
         shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn keep(shard: &mut Shard, sought: Sought<'_>, row: Option<&Bytes>, since: u64) {
+fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64) {
     match row {
-        Some(row) if sought.key.len() + row.len() <= LARGEST => {
-            let mut key = Bytes::from([sought.key, row].concat());
-            let known = Known {
-                row: Some(key.split_off(sought.key.len())),
+        Some(row) if lookup.key.len() + row.len() <= MAX_ROW_BYTES => {
+            let mut key = Bytes::from([lookup.key, row].concat());
+            let cached = CachedRow {
+                row: Some(key.split_off(lookup.key.len())),
                 since,
             };
-            let place = Place {
-                keyspace: sought.keyspace,
+            let cache_key = CacheKey {
+                keyspace: lookup.keyspace,
                 key,
             };
-            shard.rows.insert(place, known);
+            shard.rows.insert(cache_key, cached);
         }
         // A row that is gone, or too large: what was known of it is no longer true. That many keys are absent is not worth the memory.
         _ => {
-            shard.rows.remove(&sought);
+            shard.rows.remove(&lookup);
         }
     }
 }
@@ -161,30 +161,30 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_gets_rows_of_its_own_moment() {
+    fn reader_never_gets_a_row_of_a_later_batch() {
         let cache = RowCache::new();
         assert_eq!(cache.get(ROWS, KEY, 1), None);
-        cache.written(ROWS, KEY, Some(&row("new")), 5);
+        cache.on_write(ROWS, KEY, Some(&row("new")), 5);
         assert_eq!(cache.get(ROWS, KEY, 4), None, "written later");
         assert_eq!(cache.get(ROWS, KEY, 5), Some(Some(row("new"))));
         assert_eq!(cache.get(ROWS, KEY, 9), Some(Some(row("new"))));
-        cache.written(ROWS, KEY, None, 6);
+        cache.on_write(ROWS, KEY, None, 6);
         assert_eq!(cache.get(ROWS, KEY, 6), None, "deleted: the store is asked");
-        cache.written(Keyspace::Values, KEY, Some(&row("value")), 7);
+        cache.on_write(Keyspace::Values, KEY, Some(&row("value")), 7);
         assert_eq!(cache.get(ROWS, KEY, 7), None, "a row of another keyspace with the same key");
         assert_eq!(cache.get(Keyspace::Values, KEY, 7), Some(Some(row("value"))));
     }
 
     #[test]
-    fn a_slow_reader_does_not_bring_an_old_row_back() {
+    fn slow_reader_does_not_cache_a_stale_row() {
         let cache = RowCache::new();
-        cache.written(ROWS, KEY, Some(&row("new")), 5);
-        cache.found(ROWS, KEY, Some(&row("old")), 4);
+        cache.on_write(ROWS, KEY, Some(&row("new")), 5);
+        cache.on_read(ROWS, KEY, Some(&row("old")), 4);
         assert_eq!(cache.get(ROWS, KEY, 5), Some(Some(row("new"))));
-        cache.written(ROWS, KEY, None, 6);
-        cache.found(ROWS, KEY, Some(&row("new")), 5);
+        cache.on_write(ROWS, KEY, None, 6);
+        cache.on_read(ROWS, KEY, Some(&row("new")), 5);
         assert_eq!(cache.get(ROWS, KEY, 6), None);
-        cache.found(ROWS, KEY, Some(&row("other")), 6);
+        cache.on_read(ROWS, KEY, Some(&row("other")), 6);
         assert_eq!(
             cache.get(ROWS, KEY, 6),
             Some(Some(row("other"))),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_kept_without_what_it_was_read_from() {
+    fn cached_row_does_not_retain_its_source_buffer() {
         let cache = RowCache::new();
         let alive = std::sync::Arc::new(());
         for read in [true, false] {
@@ -216,9 +216,9 @@ mod tests {
             });
             let row = block.slice(100..200);
             if read {
-                cache.found(ROWS, &key, Some(&row), 1);
+                cache.on_read(ROWS, &key, Some(&row), 1);
             } else {
-                cache.written(ROWS, &key, Some(&row), 1);
+                cache.on_write(ROWS, &key, Some(&row), 1);
             }
             drop(row);
             drop(block);
@@ -228,17 +228,17 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_large_rows_stay_out() {
+    fn memory_is_bounded_and_large_rows_are_not_cached() {
         let cache = RowCache::new();
-        cache.written(ROWS, KEY, Some(&row("small")), 1);
-        cache.written(ROWS, KEY, Some(&Bytes::from(vec![0; LARGEST])), 2);
+        cache.on_write(ROWS, KEY, Some(&row("small")), 1);
+        cache.on_write(ROWS, KEY, Some(&Bytes::from(vec![0; MAX_ROW_BYTES])), 2);
         assert_eq!(cache.get(ROWS, KEY, 2), None, "and the small one is not true any more");
         let value = Bytes::from(vec![0; 1 << 10]);
-        for number in 0..(2 * BYTES / 1024) {
-            cache.written(ROWS, &number.to_be_bytes(), Some(&value), 3);
+        for number in 0..(2 * CAPACITY_BYTES / 1024) {
+            cache.on_write(ROWS, &number.to_be_bytes(), Some(&value), 3);
         }
-        let held: u64 = cache.shards.iter().map(|shard| shard.lock().unwrap().rows.weight()).sum();
-        assert!(held <= BYTES, "{held}");
-        assert!(held > BYTES / 2, "{held}");
+        let used: u64 = cache.shards.iter().map(|shard| shard.lock().unwrap().rows.weight()).sum();
+        assert!(used <= CAPACITY_BYTES, "{used}");
+        assert!(used > CAPACITY_BYTES / 2, "{used}");
     }
 }

@@ -7,7 +7,7 @@ use std::{ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{calls::Calls, error::StoreError, free_space::Space, keyspace::Keyspace};
+use super::{error::StoreError, free_space::FsSpace, io_tracker::IoTracker, keyspace::Keyspace};
 
 /// A row as it is read.
 pub type Row = (Bytes, Bytes);
@@ -54,7 +54,7 @@ pub enum Direction {
 
 /// One row of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
+pub struct RowWrite {
     /// Where.
     pub keyspace: Keyspace,
     /// Which row.
@@ -73,7 +73,7 @@ pub trait Reader: Send + Sync + 'static {
 
     /// One row, if it is in memory: never blocks. None when it is not known without asking the engine.
     #[allow(clippy::option_option)] // Not known, known to be absent, known.
-    fn recall(&self, _keyspace: Keyspace, _key: &[u8]) -> Option<Option<Bytes>> {
+    fn get_cached(&self, _keyspace: Keyspace, _key: &[u8]) -> Option<Option<Bytes>> {
         None
     }
 
@@ -82,9 +82,9 @@ pub trait Reader: Send + Sync + 'static {
 }
 
 /// Stands for the rows while their store is opened again.
-pub struct NoReader;
+pub struct ReopeningReader;
 
-impl Reader for NoReader {
+impl Reader for ReopeningReader {
     fn get(&self, _: Keyspace, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Err(StoreError::Reopening)
     }
@@ -99,8 +99,8 @@ pub trait Store: Send + 'static {
     /// Writes all rows or none; survives the death of the process, not a power cut (see [`Store::persist`]).
     ///
     /// # Errors
-    /// [`StoreError::Write`]; the store takes no more batches after it and must be opened again.
-    fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError>;
+    /// [`StoreError::RowWrite`]; the store takes no more batches after it and must be opened again.
+    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError>;
 
     /// The rows as they are now. Called between batches by the thread that writes them, and only there.
     fn reader(&self) -> Arc<dyn Reader>;
@@ -112,8 +112,8 @@ pub trait Store: Send + 'static {
     fn persist(&mut self) -> Result<(), StoreError>;
 
     /// Its owner counts its calls here. A store whose writes may wait for its own threads, with their rows on disk, says so with
-    /// `Calls::until`.
-    fn counted_by(&mut self, _calls: &Arc<Calls>) {}
+    /// `IoTracker::until`.
+    fn set_io_tracker(&mut self, _tracker: &Arc<IoTracker>) {}
 
     /// Lets go of the files and opens them again: after a full disk an engine may take nothing more until then. Readers that were handed
     /// out go on working, and hold the files until they are dropped.
@@ -126,7 +126,7 @@ pub trait Store: Send + 'static {
     }
 
     /// The file system that the rows are on; none when it does not answer, or there is none.
-    fn space(&self) -> Option<Space> {
+    fn space(&self) -> Option<FsSpace> {
         None
     }
 
@@ -137,7 +137,7 @@ pub trait Store: Send + 'static {
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 
     /// Where a whole other set of rows is made that takes the place of this one; none when this store stands alone.
-    fn stores(&self) -> Option<Arc<dyn Stores<Store = Self>>>
+    fn manager(&self) -> Option<Arc<dyn StoreManager<Store = Self>>>
     where
         Self: Sized,
     {
@@ -153,7 +153,7 @@ pub trait Store: Send + 'static {
 }
 
 /// The sets of rows that a member has: the one in use, and one that is being received. Every call blocks.
-pub trait Stores: Send + Sync + 'static {
+pub trait StoreManager: Send + Sync + 'static {
     /// One set.
     type Store: Store;
 
@@ -161,26 +161,26 @@ pub trait Stores: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`StoreError::Files`].
-    fn create_next(&self) -> Result<Box<dyn Incoming>, StoreError>;
+    fn create_next(&self) -> Result<Box<dyn BulkLoader>, StoreError>;
 
-    /// Opens a set that [`Incoming::finish`] has made.
+    /// Opens a set that [`BulkLoader::finish`] has made.
     ///
     /// # Errors
     /// Those of opening a store.
-    fn open(&self, set: u64) -> Result<Self::Store, StoreError>;
+    fn open(&self, generation: u64) -> Result<Self::Store, StoreError>;
 
     /// From now on, also after a power cut, a start finds this set. Before it returns a start finds the old one or this one, whole.
     ///
     /// # Errors
     /// [`StoreError::Files`]: which of the two a start would find is unknown; stop and recover.
-    fn make_current(&self, set: u64) -> Result<(), StoreError>;
+    fn make_current(&self, generation: u64) -> Result<(), StoreError>;
 
     /// Removes a set that was never made current.
-    fn discard(&self, set: u64);
+    fn discard(&self, generation: u64);
 }
 
 /// A set of rows that is being made. Dropped before it is finished, it leaves nothing behind.
-pub trait Incoming: Send {
+pub trait BulkLoader: Send {
     /// Adds rows. Keyspaces come in the order of [`Keyspace::ALL`], rows in ascending order of their keys. Blocks while earlier rows are
     /// being written.
     ///
@@ -188,7 +188,7 @@ pub trait Incoming: Send {
     /// Why the set cannot be made.
     fn write(&mut self, keyspace: Keyspace, rows: Vec<Row>) -> Result<(), StoreError>;
 
-    /// Makes all of it durable, and answers the name that [`Stores::open`] takes. Blocks.
+    /// Makes all of it durable, and answers the name that [`StoreManager::open`] takes. Blocks.
     ///
     /// # Errors
     /// Why the set cannot be made.

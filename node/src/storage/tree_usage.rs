@@ -42,7 +42,7 @@ impl TreeUsage {
 
 /// A blob file of which at least a quarter is unused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct StaleFile {
+pub(super) struct StaleBlobFile {
     pub(super) id: u64,
     pub(super) live_bytes: u64,
     pub(super) unused_bytes: u64,
@@ -57,7 +57,7 @@ pub(super) struct BlobUsage {
     /// Bytes of live values that it copies to new files.
     pub(super) copied_bytes: u64,
     /// The stale files that it leaves, oldest first.
-    pub(super) remaining: Vec<StaleFile>,
+    pub(super) remaining: Vec<StaleBlobFile>,
 }
 
 impl BlobUsage {
@@ -85,7 +85,7 @@ impl BlobUsage {
             };
             let unused_bytes = size.saturating_sub(live_bytes);
             if values < file.len() && unused_bytes as f32 >= size as f32 * options.staleness_threshold {
-                stale.push(StaleFile {
+                stale.push(StaleBlobFile {
                     id: file.id(),
                     live_bytes,
                     unused_bytes,

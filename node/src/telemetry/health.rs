@@ -24,69 +24,69 @@ use crate::protocol::problem::{self, Failure};
 /// What the health port answers. A clone shows the same.
 #[derive(Clone)]
 pub struct Health {
-    standing: Arc<ArcSwap<Standing>>,
+    phase: Arc<ArcSwap<Phase>>,
 }
 
-enum Standing {
+enum Phase {
     Starting,
     /// Ready as the group says at that moment, or not, with its reason.
-    Open {
+    Running {
         ready: Box<dyn Fn() -> Result<(), String> + Send + Sync>,
         /// See [`Health::provisioned`].
         provisioned: AtomicBool,
     },
     /// Started and not ready, with the reason's code.
-    Away(Code, String),
+    Unavailable(Code, String),
 }
 
 impl Default for Health {
     /// Alive, not started, not ready.
     fn default() -> Self {
         Health {
-            standing: Arc::new(ArcSwap::from_pointee(Standing::Starting)),
+            phase: Arc::new(ArcSwap::from_pointee(Phase::Starting)),
         }
     }
 }
 
 impl Health {
     /// The data directory is open and every port listens; `ready` is asked at every `/readyz`.
-    pub fn started(&self, ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) {
-        self.standing.store(Arc::new(Standing::Open {
+    pub fn set_started(&self, ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) {
+        self.phase.store(Arc::new(Phase::Running {
             ready: Box::new(ready),
             provisioned: AtomicBool::new(false),
         }));
     }
 
     /// The feature level has settled and the configured tenants are in force. A started member is not ready before this.
-    pub fn provisioned(&self) {
-        if let Standing::Open { provisioned, .. } = &**self.standing.load() {
+    pub fn set_provisioned(&self) {
+        if let Phase::Running { provisioned, .. } = &**self.phase.load() {
             provisioned.store(true, Ordering::Release);
         }
     }
 
     /// The data directory is being migrated. The member counts as started, so that no startup probe ends a long migration.
-    pub fn migrating(&self) {
+    pub fn set_migrating(&self) {
         let reason = "the member is migrating its data directory".to_owned();
-        self.standing.store(Arc::new(Standing::Away(Code::NoLeader, reason)));
+        self.phase.store(Arc::new(Phase::Unavailable(Code::NoLeader, reason)));
     }
 
     /// The member goes away: it stays alive and started, and is not ready any more.
-    pub fn draining(&self) {
+    pub fn set_draining(&self) {
         let reason = "the member is shutting down".to_owned();
-        self.standing.store(Arc::new(Standing::Away(Code::Draining, reason)));
+        self.phase.store(Arc::new(Phase::Unavailable(Code::Draining, reason)));
     }
 
     /// The member cannot vouch for its data: it is alive and started, and not ready until it has been replaced.
-    pub fn quarantined(&self, reason: &str) {
+    pub fn set_quarantined(&self, reason: &str) {
         let reason = format!("the member is quarantined: {reason}");
-        self.standing.store(Arc::new(Standing::Away(Code::Quarantined, reason)));
+        self.phase.store(Arc::new(Phase::Unavailable(Code::Quarantined, reason)));
     }
 
     /// What a member whose group says `formed` tells of itself.
-    pub fn member_state(&self, formed: MemberState) -> MemberState {
-        match &**self.standing.load() {
-            Standing::Away(Code::Draining, _) => MemberState::Draining,
-            _ => formed,
+    pub fn member_state(&self, group_state: MemberState) -> MemberState {
+        match &**self.phase.load() {
+            Phase::Unavailable(Code::Draining, _) => MemberState::Draining,
+            _ => group_state,
         }
     }
 
@@ -96,14 +96,14 @@ impl Health {
     }
 
     fn readiness(&self) -> Result<(), Failure> {
-        match &**self.standing.load() {
-            Standing::Starting => Err(starting()),
-            Standing::Open { ready, provisioned } => {
+        match &**self.phase.load() {
+            Phase::Starting => Err(starting()),
+            Phase::Running { ready, provisioned } => {
                 ready().map_err(|reason| Failure::new(Code::NoLeader, reason))?;
                 let waiting = || Failure::new(Code::NoLeader, "the member waits for the group's feature level and for its tenants");
                 provisioned.load(Ordering::Acquire).then_some(()).ok_or_else(waiting)
             }
-            Standing::Away(code, reason) => Err(Failure::new(*code, reason)),
+            Phase::Unavailable(code, reason) => Err(Failure::new(*code, reason)),
         }
     }
 }
@@ -112,21 +112,21 @@ impl Health {
 pub fn router(health: Health) -> Router {
     Router::new()
         .route("/livez", get(async || ok()))
-        .route("/readyz", get(ready))
-        .route("/startupz", get(started))
+        .route("/readyz", get(readyz))
+        .route("/startupz", get(startupz))
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
         .with_state(health)
 }
 
-async fn started(State(health): State<Health>) -> Result<Response, Failure> {
-    match &**health.standing.load() {
-        Standing::Starting => Err(starting()),
-        Standing::Open { .. } | Standing::Away(..) => Ok(ok()),
+async fn startupz(State(health): State<Health>) -> Result<Response, Failure> {
+    match &**health.phase.load() {
+        Phase::Starting => Err(starting()),
+        Phase::Running { .. } | Phase::Unavailable(..) => Ok(ok()),
     }
 }
 
-async fn ready(State(health): State<Health>) -> Result<Response, Failure> {
+async fn readyz(State(health): State<Health>) -> Result<Response, Failure> {
     health.readiness().map(|()| ok())
 }
 
@@ -146,51 +146,51 @@ mod tests {
 
     use super::*;
 
-    async fn ask(health: &Health, path: &str) -> (u16, String) {
+    async fn probe(health: &Health, path: &str) -> (u16, String) {
         let request = Request::get(path).body(Body::empty()).expect("a request");
-        let answer = TowerToHyperService::new(router(health.clone()))
+        let response = TowerToHyperService::new(router(health.clone()))
             .call(request)
             .await
             .expect("a router does not fail");
-        let status = answer.status().as_u16();
-        let body = axum::body::to_bytes(answer.into_body(), 4096).await.expect("a short body");
+        let status = response.status().as_u16();
+        let body = axum::body::to_bytes(response.into_body(), 4096).await.expect("a short body");
         (status, String::from_utf8_lossy(&body).into_owned())
     }
 
     #[tokio::test]
-    async fn a_member_is_alive_before_it_is_started_and_started_before_it_is_ready() {
+    async fn probes_follow_the_lifecycle() {
         let health = Health::default();
-        let led = Arc::new(AtomicBool::new(false));
-        assert_eq!(ask(&health, "/livez").await.0, 200);
-        assert_eq!(ask(&health, "/startupz").await.0, 503);
-        assert_eq!(ask(&health, "/readyz").await.0, 503);
+        let has_leader = Arc::new(AtomicBool::new(false));
+        assert_eq!(probe(&health, "/livez").await.0, 200);
+        assert_eq!(probe(&health, "/startupz").await.0, 503);
+        assert_eq!(probe(&health, "/readyz").await.0, 503);
 
-        let asked = Arc::clone(&led);
-        health.started(move || asked.load(Ordering::SeqCst).then_some(()).ok_or_else(|| "no leader".to_owned()));
-        assert_eq!(ask(&health, "/startupz").await.0, 200);
-        let (status, body) = ask(&health, "/readyz").await;
+        let flag = Arc::clone(&has_leader);
+        health.set_started(move || flag.load(Ordering::SeqCst).then_some(()).ok_or_else(|| "no leader".to_owned()));
+        assert_eq!(probe(&health, "/startupz").await.0, 200);
+        let (status, body) = probe(&health, "/readyz").await;
         assert_eq!(status, 503);
         assert!(body.contains(r#""code":"no-leader""#), "{body}");
-        led.store(true, Ordering::SeqCst);
-        assert_eq!(ask(&health, "/readyz").await.0, 503);
-        health.provisioned();
-        assert_eq!(ask(&health, "/readyz").await, (200, "ok\n".to_owned()));
+        has_leader.store(true, Ordering::SeqCst);
+        assert_eq!(probe(&health, "/readyz").await.0, 503);
+        health.set_provisioned();
+        assert_eq!(probe(&health, "/readyz").await, (200, "ok\n".to_owned()));
         assert_eq!(health.member_state(MemberState::Member), MemberState::Member);
 
-        health.draining();
-        let (status, body) = ask(&health, "/readyz").await;
+        health.set_draining();
+        let (status, body) = probe(&health, "/readyz").await;
         assert_eq!(status, 503);
         assert!(body.contains(r#""code":"draining""#), "{body}");
-        assert_eq!(ask(&health, "/livez").await.0, 200);
-        assert_eq!(ask(&health, "/startupz").await.0, 200);
+        assert_eq!(probe(&health, "/livez").await.0, 200);
+        assert_eq!(probe(&health, "/startupz").await.0, 200);
         assert_eq!(health.member_state(MemberState::Member), MemberState::Draining);
     }
 
     /// covers row 41
     #[tokio::test]
-    async fn there_is_nothing_else() {
+    async fn other_paths_are_not_found() {
         for path in ["/", "/metrics", "/livez/", "/admin/members"] {
-            let (status, body) = ask(&Health::default(), path).await;
+            let (status, body) = probe(&Health::default(), path).await;
             assert_eq!(status, 404, "{path}");
             assert!(body.contains("route-not-found"), "{body}");
         }

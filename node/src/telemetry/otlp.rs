@@ -15,12 +15,12 @@ use opentelemetry_sdk::{Resource, trace::SpanExporter as _};
 use tokio::runtime::Handle;
 
 use instruments::Instruments;
-pub use spans::{Caller, Span, Spans};
+pub use spans::{RequestSpan, SpanIds, SpanSender};
 use transport::Transport;
 
 use crate::{
-    config::Otlp,
-    telemetry::metrics::{MetricSources, Requests},
+    config::OtlpConfig,
+    telemetry::metrics::{MetricSources, RequestMetrics},
 };
 
 /// The name of the service and of its instrumentation scope.
@@ -34,11 +34,11 @@ const RETRY_DEADLINE: Duration = Duration::from_secs(15);
 /// When an `OTEL_EXPORTER_OTLP_*` variable asks for something that this build lacks, such as compression.
 pub fn start(
     runtime: &Handle,
-    config: &Otlp,
+    config: &OtlpConfig,
     member: &str,
-    requests: &mut Requests,
+    requests: &mut RequestMetrics,
     sources: MetricSources,
-) -> Result<Spans, ExporterBuildError> {
+) -> Result<SpanSender, ExporterBuildError> {
     let resource = Resource::builder_empty()
         .with_service_name(SERVICE)
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
@@ -49,14 +49,14 @@ pub fn start(
     let metric_exporter = configure(MetricExporter::builder().with_http(), config, "metrics").build()?;
 
     let instruments = Instruments::new(resource, SERVICE, sources);
-    requests.also_record_in(instruments.meter());
+    requests.attach_meter(instruments.meter());
     runtime.spawn(instruments.export(metric_exporter));
     let (spans, queue) = spans::queue();
     runtime.spawn(queue.export(span_exporter, SERVICE));
     Ok(spans)
 }
 
-fn configure<B: WithExportConfig + WithHttpConfig>(builder: B, config: &Otlp, signal: &str) -> B {
+fn configure<B: WithExportConfig + WithHttpConfig>(builder: B, config: &OtlpConfig, signal: &str) -> B {
     let retries = RetryPolicy::recommended()
         .with_max_retries(5)
         .with_initial_delay(Duration::from_millis(250))

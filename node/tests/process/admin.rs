@@ -6,8 +6,8 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 
 use crate::{
-    http::{Answer, Tenant, administer, request, tls},
-    member::{Member, certificates, eventually},
+    http::{Response, Tenant, admin_request, request, tls},
+    member::{Member, eventually, generate_certs},
 };
 
 /// A member alone with its admin port, and certificates for both roles.
@@ -26,35 +26,35 @@ fn start() -> Admin {
     start_with(&[])
 }
 
-pub fn start_with(more: &[&str]) -> Admin {
+pub fn start_with(extra_args: &[&str]) -> Admin {
     let logs = tempfile::tempdir().expect("a directory");
     let mut member = Member::dev(
         logs.path(),
         "dev",
-        &[&["--admin-listen", "127.0.0.1:0", "--log-level", "info"], more].concat(),
+        &[&["--admin-listen", "127.0.0.1:0", "--log-level", "info"], extra_args].concat(),
     );
     let (data, demo) = member.demo();
     let identity = std::fs::read(logs.path().join("data/identity.json")).expect("written");
     let identity: Value = serde_json::from_slice(&identity).expect("JSON");
-    let party = |name| tls(&logs.path().join("data/certs"), name, identity["clusterId"].as_str().expect("text"));
+    let tls_for = |name| tls(&logs.path().join("data/certs"), name, identity["clusterId"].as_str().expect("text"));
     Admin {
-        address: member.logged("admin"),
+        address: member.logged_address("admin"),
         member,
         data,
         demo,
-        as_operator: party("operator"),
-        as_member: party("tls"),
+        as_operator: tls_for("operator"),
+        as_member: tls_for("tls"),
         _logs: logs,
     }
 }
 
 impl Admin {
-    fn call(&self, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<Value>) -> io::Result<Answer> {
-        administer(self.address, tls, method, path, body.as_ref())
+    fn request(&self, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<Value>) -> io::Result<Response> {
+        admin_request(self.address, tls, method, path, body.as_ref())
     }
 
-    pub fn operator(&self, method: &str, path: &str, body: Option<Value>) -> Answer {
-        self.call(&self.as_operator, method, path, body).expect("an answer")
+    pub fn operator(&self, method: &str, path: &str, body: Option<Value>) -> Response {
+        self.request(&self.as_operator, method, path, body).expect("an answer")
     }
 }
 
@@ -68,7 +68,7 @@ pub fn tenant(generation: u64, quota: u64) -> Value {
 
 /// covers rows 16, 103
 #[test]
-fn members_stats_and_metrics_answer() {
+fn members_stats_and_metrics_are_served() {
     let admin = start();
     let members = admin.operator("GET", "/admin/members", None);
     assert_eq!(members.status, 200);
@@ -91,36 +91,36 @@ fn members_stats_and_metrics_answer() {
 }
 
 #[test]
-fn members_read_and_only_the_operator_writes() {
+fn only_the_operator_may_write() {
     let admin = start();
-    let as_member = |method, path, body| admin.call(&admin.as_member, method, path, body).expect("an answer");
+    let as_member = |method, path, body| admin.request(&admin.as_member, method, path, body).expect("an answer");
     assert_eq!(as_member("GET", "/admin/tenants", None).status, 200);
     let refused = as_member("PUT", "/admin/tenants/acme", Some(tenant(1, 4096)));
     assert_eq!(refused.status, 403, "{refused:?}");
-    let nothing = admin.operator("GET", "/admin/tenants/acme", None);
-    assert_eq!(nothing.status, 404, "nothing was written");
+    let absent = admin.operator("GET", "/admin/tenants/acme", None);
+    assert_eq!(absent.status, 404, "nothing was written");
 }
 
 /// covers rows 71, 74
 #[test]
-fn a_stranger_is_not_heard() {
+fn unauthenticated_clients_are_rejected() {
     let admin = start();
     let plain = request(admin.address, "GET", "/admin/members", &[], b"");
     assert!(plain.is_err(), "plain HTTP was answered: {plain:?}");
 
-    let elsewhere = tempfile::tempdir().expect("a directory");
-    let cluster = certificates(elsewhere.path());
-    let foreign = tls(elsewhere.path(), "tls", &cluster);
-    let answer = admin.call(&foreign, "GET", "/admin/members", None);
-    assert!(answer.is_err(), "another cluster's certificate was answered: {answer:?}");
+    let other_certs = tempfile::tempdir().expect("a directory");
+    let cluster = generate_certs(other_certs.path());
+    let foreign = tls(other_certs.path(), "tls", &cluster);
+    let response = admin.request(&foreign, "GET", "/admin/members", None);
+    assert!(response.is_err(), "another cluster's certificate was answered: {response:?}");
     eventually("a line about the refusal", || {
-        let log = admin.member.errors();
+        let log = admin.member.stderr();
         log.contains("a connection to the admin port was refused").then_some(())
     });
 }
 
 #[test]
-fn a_tenants_limits_are_in_force_when_the_put_is_answered() {
+fn tenant_put_is_validated_and_idempotent() {
     let admin = start();
     let put = admin.operator("PUT", "/admin/tenants/acme", Some(tenant(2, 4096)));
     assert_eq!(put.status, 200, "{put:?}");
@@ -146,17 +146,17 @@ fn a_tenants_limits_are_in_force_when_the_put_is_answered() {
     unknown["limits"]["quota"] = json!(1);
     let refused = admin.operator("PUT", "/admin/tenants/acme", Some(unknown));
     assert_eq!((refused.status, refused.json()["pointer"].as_str()), (400, Some("/limits/quota")));
-    let nothing = admin.operator("PUT", "/admin/tenants/acme", None);
-    nothing.assert_refused(400, "invalid-body");
+    let empty = admin.operator("PUT", "/admin/tenants/acme", None);
+    empty.assert_refused(400, "invalid-body");
 
     for existed in ["true", "false"] {
-        let gone = admin.operator("DELETE", "/admin/tenants/acme?mode=delete&uid=uid-1", None);
-        assert_eq!((gone.status, gone.header("kv-existed")), (204, Some(existed)));
+        let deleted = admin.operator("DELETE", "/admin/tenants/acme?mode=delete&uid=uid-1", None);
+        assert_eq!((deleted.status, deleted.header("kv-existed")), (204, Some(existed)));
     }
 }
 
 #[test]
-fn settings_are_in_force_without_a_restart() {
+fn settings_apply_without_restart() {
     let admin = start();
     let mut settings = admin.operator("GET", "/admin/settings", None).json()["settings"].clone();
     settings["generation"] = json!(3);
@@ -165,12 +165,12 @@ fn settings_are_in_force_without_a_restart() {
     let put = admin.operator("PUT", "/admin/settings", Some(settings.clone()));
     assert_eq!(put.status, 200, "{put:?}");
     // Consensus tells of every entry at that level.
-    eventually("the new log level", || admin.member.errors().contains(" DEBUG ").then_some(()));
+    eventually("the new log level", || admin.member.stderr().contains(" DEBUG ").then_some(()));
     for key in 0..9 {
-        let put = admin.demo.ask(admin.data, "PUT", &format!("keys/k{key}"), &[], b"x");
+        let put = admin.demo.request(admin.data, "PUT", &format!("keys/k{key}"), &[], b"x");
         assert_eq!(put.expect("an answer").status, 201);
     }
-    let page = admin.demo.ask(admin.data, "GET", "keys", &[], b"").expect("an answer");
+    let page = admin.demo.request(admin.data, "GET", "keys", &[], b"").expect("an answer");
     assert_eq!(page.json()["items"].as_array().map(Vec::len), Some(7), "{page:?}");
 
     settings["scanItems"] = json!(0);
@@ -179,7 +179,7 @@ fn settings_are_in_force_without_a_restart() {
 }
 
 #[test]
-fn a_formed_group_is_formed_once() {
+fn group_is_formed_only_once() {
     let admin = start();
     let report = admin.operator("GET", "/admin/members", None).json();
     let again = json!({"clusterId": report["clusterId"], "bootstrap": report["id"], "members": report["members"]});

@@ -4,19 +4,19 @@ use std::{os::unix::fs::PermissionsExt, path::Path, process::Output};
 
 use crate::member::kvnode;
 
-fn certs(out: &Path, more: &[&str]) -> Output {
-    kvnode(&[&["certs", "--out", out.to_str().expect("text")], more].concat())
+fn certs(out: &Path, extra_args: &[&str]) -> Output {
+    kvnode(&[&["certs", "--out", out.to_str().expect("text")], extra_args].concat())
 }
 
 /// covers row 114
 #[test]
-fn a_set_is_made_once_and_its_keys_are_private() {
+fn certs_are_generated_once_with_private_key_files() {
     let directory = tempfile::tempdir().expect("a directory");
     let out = directory.path().join("new/certs");
     let id = "7b0c5a1e-0b7d-4f5c-9d3b-2f6f6c0f7a11";
-    let made = certs(&out, &["--cluster-id", id, "--host", "node-1.example"]);
-    assert!(made.status.success(), "{made:?}");
-    assert_eq!(String::from_utf8_lossy(&made.stdout).trim(), id);
+    let output = certs(&out, &["--cluster-id", id, "--host", "node-1.example"]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), id);
     for (name, mode) in [
         ("ca.crt", 0o644),
         ("ca.key", 0o600),
@@ -32,23 +32,26 @@ fn a_set_is_made_once_and_its_keys_are_private() {
         assert_eq!(found & 0o077 & !mode, 0, "{name} has mode {found:o}");
     }
     let before = std::fs::read(out.join("ca.crt")).expect("made");
-    let again = certs(&out, &["--cluster-id", id]);
-    assert_eq!(again.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&again.stderr).contains("is there already"), "{again:?}");
+    let repeated = certs(&out, &["--cluster-id", id]);
+    assert_eq!(repeated.status.code(), Some(1));
+    assert!(
+        String::from_utf8_lossy(&repeated.stderr).contains("is there already"),
+        "{repeated:?}"
+    );
     assert_eq!(std::fs::read(out.join("ca.crt")).expect("kept"), before);
 }
 
 #[test]
-fn what_cannot_be_in_a_certificate_is_named() {
+fn invalid_argument_is_named_in_error() {
     let directory = tempfile::tempdir().expect("a directory");
     let out = directory.path().join("certs");
-    for (arguments, status, named) in [
+    for (arguments, status, expected) in [
         (["--cluster-id", "prod"], 2, "--cluster-id"),
         (["--host", "bücher.example"], 1, "bücher.example"),
     ] {
         let bad = certs(&out, &arguments);
         assert_eq!(bad.status.code(), Some(status));
-        assert!(String::from_utf8_lossy(&bad.stderr).contains(named), "{bad:?}");
+        assert!(String::from_utf8_lossy(&bad.stderr).contains(expected), "{bad:?}");
     }
     assert!(!out.exists(), "nothing is half done");
 }

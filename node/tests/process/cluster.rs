@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    http::{Answer, Tenant, administer, get, is_ready, request, tls},
+    http::{Response, Tenant, admin_request, get, is_ready, request, tls},
     member::{Member, eventually, free_ports},
     time_limit,
 };
@@ -18,7 +18,7 @@ pub const NAMES: [&str; 3] = ["a", "b", "c"];
 
 /// Three members on this machine.
 pub struct Cluster {
-    base: u16,
+    base_port: u16,
     variables: Vec<(&'static str, &'static str)>,
     pub members: Vec<Option<Member>>,
     pub acme: Tenant,
@@ -30,76 +30,76 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start() -> Cluster {
-        Cluster::with(&[])
+        Cluster::with_env(&[])
     }
 
     /// With these variables for every member.
-    pub fn with(variables: &[(&'static str, &'static str)]) -> Cluster {
+    pub fn with_env(variables: &[(&'static str, &'static str)]) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
         let mut cluster = Cluster {
             directory,
-            base: free_ports(40),
+            base_port: free_ports(40),
             variables: variables.to_vec(),
             members: vec![None, None, None],
             acme: Tenant::default(),
             written: 0,
         };
-        for number in 0..3 {
-            cluster.start_member(number);
+        for index in 0..3 {
+            cluster.start_member(index);
         }
-        cluster.acme = Tenant::of(cluster.home(), "acme");
-        for number in 0..3 {
-            cluster.wait_ready(number);
+        cluster.acme = Tenant::load(cluster.home(), "acme");
+        for index in 0..3 {
+            cluster.wait_ready(index);
         }
         cluster
     }
 
-    pub fn start_member(&mut self, number: usize) {
-        self.start_member_with(number, &[]);
+    pub fn start_member(&mut self, index: usize) {
+        self.start_member_with(index, &[]);
     }
 
     /// With these variables beside those of every member.
-    pub fn start_member_with(&mut self, number: usize, more: &[(&str, &str)]) {
-        let name = NAMES[number];
+    pub fn start_member_with(&mut self, index: usize, extra_env: &[(&str, &str)]) {
+        let name = NAMES[index];
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/standalone/member");
         let mut command = Command::new(script);
         command
             .arg(name)
             .env("KVNODE", env!("CARGO_BIN_EXE_kvnode"))
             .env("KVFLEET_DIR", self.home())
-            .env("KVFLEET_PORT", self.base.to_string())
+            .env("KVFLEET_PORT", self.base_port.to_string())
             // The tests want no more than a few MB, however full the machine is.
             .env("KVNODE_DISK_RESERVE", "1Mi")
             .envs(self.variables.iter().copied())
-            .envs(more.iter().copied());
-        self.members[number] = Some(Member::start(self.home(), name, &mut command));
+            .envs(extra_env.iter().copied());
+        self.members[index] = Some(Member::start(self.home(), name, &mut command));
     }
 
-    pub fn port(&self, number: usize, offset: u16) -> SocketAddr {
-        let member = u16::try_from(number).expect("three members") + 1;
-        ([127, 0, 0, 1], self.base + 10 * member + offset).into()
+    pub fn port(&self, index: usize, offset: u16) -> SocketAddr {
+        let member = u16::try_from(index).expect("three members") + 1;
+        ([127, 0, 0, 1], self.base_port + 10 * member + offset).into()
     }
 
-    pub fn wait_ready(&self, number: usize) {
-        eventually("a ready member", || is_ready(self.port(number, 1)).then_some(()));
+    pub fn wait_ready(&self, index: usize) {
+        eventually("a ready member", || is_ready(self.port(index, 1)).then_some(()));
     }
 
-    pub fn call(&self, number: usize, method: &str, key: &str, body: &str) -> std::io::Result<Answer> {
+    pub fn request(&self, index: usize, method: &str, key: &str, body: &str) -> std::io::Result<Response> {
         let path = format!("keys/{key}");
-        self.acme.ask(self.port(number, 0), method, &path, &[], body.as_bytes())
+        self.acme.request(self.port(index, 0), method, &path, &[], body.as_bytes())
     }
 
     /// What a member reads.
-    pub fn value(&self, number: usize, key: &str) -> String {
-        self.call(number, "GET", key, "").expect("an answer").text()
+    pub fn value(&self, index: usize, key: &str) -> String {
+        self.request(index, "GET", key, "").expect("an answer").text()
     }
 
-    pub fn metrics(&self, number: usize) -> Answer {
-        get(self.port(number, 2), "/metrics")
+    pub fn metrics(&self, index: usize) -> Response {
+        get(self.port(index, 2), "/metrics")
     }
 
-    pub fn log_of(&self, number: usize) -> String {
-        std::fs::read_to_string(self.home().join(format!("{}.err", NAMES[number]))).expect("its log")
+    pub fn log_of(&self, index: usize) -> String {
+        std::fs::read_to_string(self.home().join(format!("{}.err", NAMES[index]))).expect("its log")
     }
 
     /// Certificates, keys, and a directory for each member.
@@ -107,8 +107,8 @@ impl Cluster {
         self.directory.path()
     }
 
-    pub fn data_dir(&self, number: usize) -> PathBuf {
-        self.home().join(NAMES[number])
+    pub fn data_dir(&self, index: usize) -> PathBuf {
+        self.home().join(NAMES[index])
     }
 
     pub fn cluster_id(&self) -> String {
@@ -117,72 +117,72 @@ impl Cluster {
     }
 
     /// Ends a member as a power cut does.
-    pub fn kill(&mut self, number: usize) {
-        self.members[number].take().expect("it runs").kill();
+    pub fn kill(&mut self, index: usize) {
+        self.members[index].take().expect("it runs").kill();
     }
 
     /// Ends a member in good order.
-    pub fn end(&mut self, number: usize) -> (ExitStatus, Duration) {
-        self.members[number].take().expect("it runs").end()
+    pub fn terminate(&mut self, index: usize) -> (ExitStatus, Duration) {
+        self.members[index].take().expect("it runs").terminate()
     }
 
     /// A call of a member's admin port with the operator's certificate.
-    pub fn admin(&self, number: usize, method: &str, path: &str) -> Answer {
+    pub fn admin(&self, index: usize, method: &str, path: &str) -> Response {
         let tls = tls(&self.home().join("certs"), "operator", &self.cluster_id());
         eventually("an answer of the admin port", || {
-            administer(self.port(number, 3), &tls, method, path, None).ok()
+            admin_request(self.port(index, 3), &tls, method, path, None).ok()
         })
     }
 
     /// The number of the member whose metrics say that it leads.
     pub fn leader(&self) -> usize {
         eventually("a leader", || {
-            (0..3).find(|number| {
-                let scraped = request(self.port(*number, 2), "GET", "/metrics", &[], b"");
-                scraped.is_ok_and(|answer| answer.text().contains("kvfleet_raft_is_leader 1"))
+            (0..3).find(|index| {
+                let scraped = request(self.port(*index, 2), "GET", "/metrics", &[], b"");
+                scraped.is_ok_and(|response| response.text().contains("kvfleet_raft_is_leader 1"))
             })
         })
     }
 
     /// Writes so many more keys, each through one of these members.
-    pub fn write(&mut self, through: &[usize], count: usize) {
-        for number in self.written..self.written + count {
-            self.write_until_acknowledged(through, &format!("k{number}"));
+    pub fn write(&mut self, via: &[usize], count: usize) {
+        for index in self.written..self.written + count {
+            self.write_until_acknowledged(via, &format!("k{index}"));
         }
         self.written += count;
     }
 
     /// Every one of them is there, read through this member.
-    pub fn assert_written(&self, number: usize) {
+    pub fn assert_written(&self, index: usize) {
         for key in (0..self.written).map(|key| format!("k{key}")) {
-            assert_eq!(self.value(number, &key), key, "through {}", NAMES[number]);
+            assert_eq!(self.value(index, &key), key, "through {}", NAMES[index]);
         }
     }
 
     /// Writes through the members that `through` names, one after the other, until one has acknowledged; every key so written is kept.
-    pub fn write_until_acknowledged(&self, through: &[usize], key: &str) {
-        let put = |number: &usize| self.call(*number, "PUT", key, key).is_ok_and(|answer| answer.status < 300);
-        eventually("an acknowledged write", || through.iter().any(put).then_some(()));
+    pub fn write_until_acknowledged(&self, via: &[usize], key: &str) {
+        let put = |index: &usize| self.request(*index, "PUT", key, key).is_ok_and(|response| response.status < 300);
+        eventually("an acknowledged write", || via.iter().any(put).then_some(()));
     }
 }
 
 /// covers rows 68, 69, 70, 106, 108
 #[test]
-fn three_processes_survive_the_loss_of_their_leader() {
+fn cluster_survives_loss_of_leader() {
     let mut cluster = Cluster::start();
-    for (number, name) in NAMES.iter().enumerate() {
-        let put = cluster.call(number, "PUT", &format!("through-{number}"), "v").expect("an answer");
+    for (index, name) in NAMES.iter().enumerate() {
+        let put = cluster.request(index, "PUT", &format!("through-{index}"), "v").expect("an answer");
         assert_eq!(put.status, 201, "through {name}: {put:?}");
     }
-    for number in 0..3 {
+    for index in 0..3 {
         for key in ["through-0", "through-1", "through-2"] {
-            assert_eq!(cluster.value(number, key), "v");
+            assert_eq!(cluster.value(index, key), "v");
         }
     }
 
     let leader = cluster.leader();
     cluster.kill(leader);
-    let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
+    let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     cluster.write(&others, 20);
 
     cluster.start_member(leader);
@@ -193,7 +193,7 @@ fn three_processes_survive_the_loss_of_their_leader() {
 
 /// What one writer saw: when each write was acknowledged, and what was not.
 #[derive(Default)]
-struct Seen {
+struct WriterLog {
     acknowledged: Vec<Instant>,
     keys: Vec<String>,
     failed: Vec<String>,
@@ -201,101 +201,105 @@ struct Seen {
 
 /// covers row 55
 #[test]
-fn sigterm_on_the_leader_under_load_fails_no_request() {
+fn leader_sigterm_under_load_fails_no_request() {
     // The leader gives up a transfer after 2 s, before any election timer fires. So a transfer that it logs was no election.
-    let mut cluster = Cluster::with(&[("KVNODE_DRAIN_DELAY", "2s"), ("KVNODE_ELECTION_TIMEOUT", "3s")]);
+    let mut cluster = Cluster::with_env(&[("KVNODE_DRAIN_DELAY", "2s"), ("KVNODE_ELECTION_TIMEOUT", "3s")]);
     let leader = cluster.leader();
-    let term = cluster.metrics(leader).figure("kvfleet_raft_term");
+    let term = cluster.metrics(leader).metric("kvfleet_raft_term");
     let leaving = cluster.members[leader].take().expect("it runs");
     let stop = AtomicBool::new(false);
     let acknowledged = AtomicUsize::new(0);
     let shared = &cluster;
-    let seen: Vec<Seen> = std::thread::scope(|scope| {
+    let logs: Vec<WriterLog> = std::thread::scope(|scope| {
         let write = |writer: usize| {
-            let mut seen = Seen::default();
+            let mut logs = WriterLog::default();
             // As a load balancer does: the member that leaves is used until it says that it is not ready.
-            let mut through = writer % 3;
+            let mut via = writer % 3;
             for count in 0.. {
                 if stop.load(Ordering::Relaxed) {
                     break;
                 }
-                if !is_ready(shared.port(through, 1)) && through == leader {
-                    through = (leader + 1) % 3;
+                if !is_ready(shared.port(via, 1)) && via == leader {
+                    via = (leader + 1) % 3;
                 }
                 let key = format!("w{writer}-{count}");
-                match shared.call(through, "PUT", &key, "v") {
-                    Ok(answer) if answer.status == 201 => {
-                        seen.acknowledged.push(Instant::now());
+                match shared.request(via, "PUT", &key, "v") {
+                    Ok(response) if response.status == 201 => {
+                        logs.acknowledged.push(Instant::now());
                         acknowledged.fetch_add(1, Ordering::Relaxed);
-                        seen.keys.push(key);
+                        logs.keys.push(key);
                     }
-                    other => seen.failed.push(format!("through {}: {other:?}", NAMES[through])),
+                    other => logs.failed.push(format!("through {}: {other:?}", NAMES[via])),
                 }
             }
-            seen
+            logs
         };
         let writers: Vec<_> = (0..6).map(|writer| scope.spawn(move || write(writer))).collect();
-        let more = |count: usize| {
-            let wanted = acknowledged.load(Ordering::Relaxed) + count;
-            eventually("more writes", || (acknowledged.load(Ordering::Relaxed) >= wanted).then_some(()));
+        let wait_for_writes = |count: usize| {
+            let target = acknowledged.load(Ordering::Relaxed) + count;
+            eventually("more writes", || (acknowledged.load(Ordering::Relaxed) >= target).then_some(()));
         };
-        more(50);
-        let (status, took) = leaving.end();
+        wait_for_writes(50);
+        let (status, elapsed) = leaving.terminate();
         assert_eq!(status.code(), Some(0));
-        assert!(took > Duration::from_secs(2), "the drain delay was cut short: {took:?}");
-        more(50);
+        assert!(elapsed > Duration::from_secs(2), "the drain delay was cut short: {elapsed:?}");
+        wait_for_writes(50);
         stop.store(true, Ordering::Relaxed);
-        time_limit::check("shutdown of the leader", took, Duration::from_secs(10));
+        time_limit::check("shutdown of the leader", elapsed, Duration::from_secs(10));
         writers.into_iter().map(|writer| writer.join().expect("no panic")).collect()
     });
 
-    let failed: Vec<&String> = seen.iter().flat_map(|seen| &seen.failed).collect();
+    let failed: Vec<&String> = logs.iter().flat_map(|logs| &logs.failed).collect();
     assert!(failed.is_empty(), "{} writes failed: {failed:?}", failed.len());
-    let mut moments: Vec<Instant> = seen.iter().flat_map(|seen| seen.acknowledged.iter().copied()).collect();
-    moments.sort();
-    let gap = moments.windows(2).map(|pair| pair[1] - pair[0]).max().expect("many writes");
+    let mut times: Vec<Instant> = logs.iter().flat_map(|logs| logs.acknowledged.iter().copied()).collect();
+    times.sort();
+    let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("many writes");
     time_limit::check("largest gap between acknowledged writes", gap, Duration::from_millis(700));
     let other = (leader + 1) % 3;
-    assert_eq!(cluster.metrics(other).figure("kvfleet_raft_term"), term + 1, "one change of leader");
-    for key in seen.iter().flat_map(|seen| &seen.keys).step_by(17) {
-        assert_eq!(cluster.call(other, "GET", key, "").expect("an answer").status, 200, "{key} is gone");
+    assert_eq!(cluster.metrics(other).metric("kvfleet_raft_term"), term + 1, "one change of leader");
+    for key in logs.iter().flat_map(|logs| &logs.keys).step_by(17) {
+        assert_eq!(
+            cluster.request(other, "GET", key, "").expect("an answer").status,
+            200,
+            "{key} is gone"
+        );
     }
     let log = cluster.log_of(leader);
     assert!(log.contains("leadership handed over"), "{log}");
 }
 
 /// What a member has sent to the others, and what that was before compression.
-fn sent(cluster: &Cluster, number: usize) -> (u64, u64) {
-    let metrics = cluster.metrics(number);
+fn sent_bytes(cluster: &Cluster, index: usize) -> (u64, u64) {
+    let metrics = cluster.metrics(index);
     let names = ["kvfleet_peer_sent_bytes_total", "kvfleet_peer_sent_uncompressed_bytes_total"];
-    names.map(|name| metrics.figure(name)).into()
+    names.map(|name| metrics.metric(name)).into()
 }
 
 /// covers row 117
 #[test]
-fn replication_is_compressed_above_the_threshold_and_only_if_that_is_wanted() {
-    const VALUE: usize = 200_000;
-    for (above, compressed) in [("4Ki", true), ("0", false), ("1Mi", false)] {
-        let cluster = Cluster::with(&[("KVNODE_COMPRESS_ABOVE", above)]);
+fn replication_is_compressed_only_above_enabled_threshold() {
+    const VALUE_BYTES: usize = 200_000;
+    for (threshold, compressed) in [("4Ki", true), ("0", false), ("1Mi", false)] {
+        let cluster = Cluster::with_env(&[("KVNODE_COMPRESS_ABOVE", threshold)]);
         let leader = cluster.leader();
-        let before = sent(&cluster, leader);
-        for number in 0..5 {
-            let text = "a text that repeats itself; ".repeat(VALUE / 28);
-            let put = cluster.call(leader, "PUT", &format!("text-{number}"), &text);
+        let before = sent_bytes(&cluster, leader);
+        for index in 0..5 {
+            let text = "a text that repeats itself; ".repeat(VALUE_BYTES / 28);
+            let put = cluster.request(leader, "PUT", &format!("text-{index}"), &text);
             assert_eq!(put.expect("an answer").status, 201);
         }
-        for number in 0..3 {
-            assert_eq!(cluster.value(number, "text-4").len(), VALUE / 28 * 28, "through {number}");
+        for index in 0..3 {
+            assert_eq!(cluster.value(index, "text-4").len(), VALUE_BYTES / 28 * 28, "through {index}");
         }
-        let after = sent(&cluster, leader);
+        let after = sent_bytes(&cluster, leader);
         let (wire, plain) = (after.0 - before.0, after.1 - before.1);
-        println!("compressAbove {above}: {wire} bytes sent for {plain}");
+        println!("compressAbove {threshold}: {wire} bytes sent for {plain}");
         // A quorum has them for certain: one other member.
-        assert!(plain > 5 * VALUE as u64 * 9 / 10, "{above}: {plain}");
+        assert!(plain > 5 * VALUE_BYTES as u64 * 9 / 10, "{threshold}: {plain}");
         if compressed {
-            assert!(wire < plain / 5, "{above}: {wire} bytes sent for {plain}");
+            assert!(wire < plain / 5, "{threshold}: {wire} bytes sent for {plain}");
         } else {
-            assert_eq!(wire, plain, "{above}");
+            assert_eq!(wire, plain, "{threshold}");
         }
     }
 }

@@ -3,27 +3,27 @@
 use crate::{cluster::Cluster, member::eventually};
 
 #[test]
-fn a_member_without_a_leader_ends_its_feeds() {
+fn member_without_leader_closes_its_feeds() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
     assert_eq!(cluster.value(0, "before"), "before");
     let (acme, port) = (cluster.acme.clone(), cluster.port(0, 0));
-    let lines = [("accept", "application/x-ndjson")];
+    let ndjson = [("accept", "application/x-ndjson")];
     let stream = std::thread::spawn({
         let acme = acme.clone();
-        move || acme.ask(port, "GET", "changes", &lines, b"")
+        move || acme.request(port, "GET", "changes", &ndjson, b"")
     });
-    eventually("an open feed", || (cluster.metrics(0).figure("kvfleet_feeds") == 1).then_some(()));
+    eventually("an open feed", || (cluster.metrics(0).metric("kvfleet_feeds") == 1).then_some(()));
     cluster.kill(1);
     cluster.kill(2);
 
-    let poll = |path: &str| acme.ask(port, "GET", path, &[], b"").expect("a response");
+    let poll = |path: &str| acme.request(port, "GET", path, &[], b"").expect("a response");
     let refused = eventually("a refused poll", || {
         Some(poll("changes?timeout=1s")).filter(|poll| poll.status != 200)
     });
     refused.assert_refused(503, "no-leader");
     for path in ["changes", "changes?initial=true"] {
-        let reopened = acme.ask(port, "GET", path, &lines, b"").expect("a response");
+        let reopened = acme.request(port, "GET", path, &ndjson, b"").expect("a response");
         reopened.assert_refused(503, "no-leader");
     }
     assert_eq!(

@@ -16,13 +16,13 @@ use crate::member::eventually;
 
 /// What came back.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     pub head: String,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -44,23 +44,23 @@ impl Answer {
 
     /// A figure of a page of metrics.
     #[track_caller]
-    pub fn figure(&self, name: &str) -> u64 {
+    pub fn metric(&self, name: &str) -> u64 {
         let text = self.text();
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        let figure = line.unwrap_or_else(|| panic!("{name} is missing in:\n{text}"));
-        figure.parse().expect("a number")
+        let value = line.unwrap_or_else(|| panic!("{name} is missing in:\n{text}"));
+        value.parse().expect("a number")
     }
 }
 
 /// A GET that is answered.
 #[track_caller]
-pub fn get(address: SocketAddr, path: &str) -> Answer {
+pub fn get(address: SocketAddr, path: &str) -> Response {
     request(address, "GET", path, &[], b"").expect("an answer")
 }
 
 /// Whether the member with this health port is ready.
 pub fn is_ready(health: SocketAddr) -> bool {
-    request(health, "GET", "/readyz", &[], b"").is_ok_and(|answer| answer.status == 200)
+    request(health, "GET", "/readyz", &[], b"").is_ok_and(|response| response.status == 200)
 }
 
 /// A tenant, as its clients know it.
@@ -72,7 +72,7 @@ pub struct Tenant {
 
 impl Tenant {
     /// As soon as its token is among the files of a cluster.
-    pub fn of(home: &Path, name: &str) -> Tenant {
+    pub fn load(home: &Path, name: &str) -> Tenant {
         let path = home.join("tokens").join(format!("{name}.token"));
         let token = eventually("a token", || std::fs::read_to_string(&path).ok());
         Tenant {
@@ -82,7 +82,7 @@ impl Tenant {
     }
 
     /// One request to a member, below the tenant's path.
-    pub fn ask(&self, address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Answer> {
+    pub fn request(&self, address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
         let authorization = format!("Bearer {}", self.token);
         let headers = [&[("authorization", authorization.as_str())], headers].concat();
         request(address, method, &format!("/api/v1/tenants/{}/{path}", self.name), &headers, body)
@@ -90,27 +90,27 @@ impl Tenant {
 }
 
 /// What the party shows and believes whose certificate is `<party>.crt` among those that `kvnode certs` has made.
-pub fn tls(certificates: &Path, party: &str, cluster: &str) -> Arc<ClientConfig> {
+pub fn tls(certificates: &Path, role: &str, cluster: &str) -> Arc<ClientConfig> {
     let read = |name: String| std::fs::read(certificates.join(name)).expect("a file of `kvnode certs`");
-    let [authority, certificate, key] = ["ca.crt".to_owned(), format!("{party}.crt"), format!("{party}.key")].map(read);
+    let [authority, certificate, key] = ["ca.crt".to_owned(), format!("{role}.crt"), format!("{role}.key")].map(read);
     let material = TlsMaterial::from_pem(&authority, &certificate, &key).expect("certificates");
     Arc::new(material.client(cluster).expect("a configuration"))
 }
 
 /// One request to an admin port.
-pub fn administer(address: SocketAddr, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<&Value>) -> io::Result<Answer> {
-    administer_with(address, tls, method, path, &[], body)
+pub fn admin_request(address: SocketAddr, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<&Value>) -> io::Result<Response> {
+    admin_request_with(address, tls, method, path, &[], body)
 }
 
 /// One request to an admin port, with headers.
-pub fn administer_with(
+pub fn admin_request_with(
     address: SocketAddr,
     tls: &Arc<ClientConfig>,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
     body: Option<&Value>,
-) -> io::Result<Answer> {
+) -> io::Result<Response> {
     let name = "localhost".try_into().expect("a name");
     let session = ClientConnection::new(Arc::clone(tls), name).map_err(io::Error::other)?;
     let stream = StreamOwned::new(session, TcpStream::connect(address)?);
@@ -124,14 +124,14 @@ pub fn administer_with(
 }
 
 /// One request on a connection of its own.
-pub fn request(address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Answer> {
+pub fn request(address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
     let stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
     stream.set_read_timeout(Some(Duration::from_secs(15)))?;
     exchange(stream, method, path, headers, body)
 }
 
 /// One request on this stream, which the server closes after its answer.
-pub fn exchange(mut stream: impl Read + Write, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Answer> {
+pub fn exchange(mut stream: impl Read + Write, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
     let length = body.len();
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {length}\r\n");
     for (name, value) in headers {
@@ -143,28 +143,28 @@ pub fn exchange(mut stream: impl Read + Write, method: &str, path: &str, headers
     stream.flush()?;
     let mut received = Vec::new();
     stream.read_to_end(&mut received)?;
-    let broken = |what: &str| {
+    let malformed = |what: &str| {
         io::Error::new(
             io::ErrorKind::UnexpectedEof,
             format!("{what}: {}", String::from_utf8_lossy(&received)),
         )
     };
     let split = received.windows(4).position(|window| window == b"\r\n\r\n");
-    let split = split.ok_or_else(|| broken("no head"))?;
-    let answer = Answer {
-        status: status(&received).ok_or_else(|| broken("no status"))?,
+    let split = split.ok_or_else(|| malformed("no head"))?;
+    let response = Response {
+        status: status(&received).ok_or_else(|| malformed("no status"))?,
         head: String::from_utf8_lossy(&received[..split]).into_owned(),
         body: received[split + 4..].to_vec(),
     };
-    let length = answer.header("content-length").and_then(|length| length.parse::<usize>().ok());
-    if method != "HEAD" && length.is_some_and(|length| length != answer.body.len()) {
-        return Err(broken("the body was cut off"));
+    let length = response.header("content-length").and_then(|length| length.parse::<usize>().ok());
+    if method != "HEAD" && length.is_some_and(|length| length != response.body.len()) {
+        return Err(malformed("the body was cut off"));
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The status at the beginning of an answer.
-pub fn status(answer: &[u8]) -> Option<u16> {
-    let status = answer.split(|byte| *byte == b' ').nth(1)?;
+pub fn status(response: &[u8]) -> Option<u16> {
+    let status = response.split(|byte| *byte == b' ').nth(1)?;
     std::str::from_utf8(status).ok()?.parse().ok()
 }

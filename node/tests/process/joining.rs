@@ -7,28 +7,34 @@ use serde_json::Value;
 use crate::{
     cluster::Cluster,
     http::is_ready,
-    member::{Member, certificates, eventually, free_ports, kvnode},
+    member::{Member, eventually, free_ports, generate_certs, kvnode},
 };
 
 /// A fourth member beside the three of `examples/standalone`, on the ports behind theirs.
-struct Fourth<'c> {
+struct FourthMember<'c> {
     cluster: &'c Cluster,
-    base: u16,
+    base_port: u16,
 }
 
-impl Fourth<'_> {
+impl FourthMember<'_> {
     fn port(&self, offset: u16) -> SocketAddr {
-        ([127, 0, 0, 1], self.base + offset).into()
+        ([127, 0, 0, 1], self.base_port + offset).into()
     }
 
     /// Starts it in a directory of this name with this token.
     fn start(&self, directory: &str, name: &str, token: &str) -> Member {
-        let more = [
+        let extra_args = [
             format!("--peer-advertise={}", self.port(4)),
             format!("--discover={}", self.cluster.port(0, 4)),
             format!("--join-token={token}"),
         ];
-        Member::of_cluster(self.cluster.home(), &self.cluster.cluster_id(), [name, directory], self.base, &more)
+        Member::in_cluster(
+            self.cluster.home(),
+            &self.cluster.cluster_id(),
+            [name, directory],
+            self.base_port,
+            &extra_args,
+        )
     }
 
     fn wait_ready(&self, member: &mut Member) {
@@ -39,60 +45,63 @@ impl Fourth<'_> {
     }
 
     /// The member is not let in, and its log says why. Ends it.
-    fn assert_refused(&self, member: Member, why: &str) {
+    fn assert_refused(&self, member: Member, reason: &str) {
         let refusal = eventually("a refusal", || {
-            let log = member.errors();
+            let log = member.stderr();
             let line = log.lines().find(|line| line.contains("does not let this member in"))?;
             Some(line.to_owned())
         });
-        assert!(refusal.contains(why), "{refusal}");
+        assert!(refusal.contains(reason), "{refusal}");
         assert!(!is_ready(self.port(1)));
-        member.end();
+        member.terminate();
     }
 }
 
 fn join_token(cluster: &Cluster, key: &str, valid_for: &str) -> String {
     let key = cluster.home().join(key);
-    let made = kvnode(&[
+    let output = kvnode(&[
         "join-token",
         &format!("--valid-for={valid_for}"),
         &format!("--cluster-id={}", cluster.cluster_id()),
         &format!("--signing-key={}", key.display()),
     ]);
-    assert!(made.status.success(), "{made:?}");
-    String::from_utf8(made.stdout).expect("text").trim().to_owned()
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).expect("text").trim().to_owned()
 }
 
 /// covers rows 107, 115, 116
 #[test]
-fn a_join_token_lets_one_process_in_and_no_other() {
+fn join_token_admits_exactly_one_process() {
     let cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
-    let fourth = Fourth {
-        base: free_ports(5),
+    let fourth = FourthMember {
+        base_port: free_ports(5),
         cluster: &cluster,
     };
 
     let expired = fourth.start("expired", "d", &join_token(&cluster, "certs/jwt.pem", "0s"));
     fourth.assert_refused(expired, "the join token has expired");
-    certificates(&cluster.home().join("foreign"));
+    generate_certs(&cluster.home().join("foreign"));
     let foreign = fourth.start("foreign-data", "d", &join_token(&cluster, "foreign/jwt.pem", "1h"));
     fourth.assert_refused(foreign, "the join token is foreign");
 
     let token = join_token(&cluster, "certs/jwt.pem", "1h");
     let mut joined = fourth.start("d", "d", &token);
     fourth.wait_ready(&mut joined);
-    let found = cluster.acme.ask(fourth.port(0), "GET", "keys/before", &[], b"").expect("an answer");
-    assert_eq!(found.text(), "before");
+    let response = cluster
+        .acme
+        .request(fourth.port(0), "GET", "keys/before", &[], b"")
+        .expect("an answer");
+    assert_eq!(response.text(), "before");
     let members = self::members(&cluster);
     assert_eq!(members.iter().filter(|member| member["voter"] == true).count(), 4, "{members:?}");
 
     // The same directory needs no token any more; another one is not let in by a token that was used: neither under another name, nor where
     // the member was that has used it, which would vote with nothing.
-    joined.end();
-    let mut again = fourth.start("d", "d", &token);
-    fourth.wait_ready(&mut again);
-    again.end();
+    joined.terminate();
+    let mut restarted = fourth.start("d", "d", &token);
+    fourth.wait_ready(&mut restarted);
+    restarted.terminate();
     for (directory, name) in [("e", "e"), ("d-lost", "d")] {
         fourth.assert_refused(fourth.start(directory, name, &token), "the join token has been used");
         cluster.write_until_acknowledged(&[0], directory);

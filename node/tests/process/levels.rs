@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kvfleet_node::storage::{Direction, FjallStores, KeyRange, Keyspace, Store};
+use kvfleet_node::storage::{Direction, FjallStoreManager, KeyRange, Keyspace, Store};
 
 use crate::{
     cluster::Cluster,
@@ -10,13 +10,13 @@ use crate::{
     member::{Member, eventually},
 };
 
-const WORDS: &str = "this data is of feature level 4, this program knows up to 1: run kvnode of a version that knows level 4";
+const LEVEL_ERROR: &str = "this data is of feature level 4, this program knows up to 1: run kvnode of a version that knows level 4";
 
 /// The level, as every member that is asked tells it.
-fn wait_level(cluster: &Cluster, level: u64) {
-    for number in 0..3 {
+fn wait_for_level(cluster: &Cluster, level: u64) {
+    for index in 0..3 {
         eventually("the level", || {
-            let report = cluster.admin(number, "GET", "/admin/members").json();
+            let report = cluster.admin(index, "GET", "/admin/members").json();
             (report["level"] == level).then_some(())
         });
     }
@@ -24,7 +24,7 @@ fn wait_level(cluster: &Cluster, level: u64) {
 
 /// The rows of a member that is stopped.
 fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let reader = FjallStores::open(&data_dir.join("sm")).expect("a store").reader();
+    let reader = FjallStoreManager::open(&data_dir.join("sm")).expect("a store").reader();
     let all = Keyspace::ALL.into_iter().flat_map(|keyspace| {
         let rows = reader.range(keyspace, KeyRange::ALL, Direction::Ascending);
         rows.map(|row| row.expect("a row"))
@@ -34,22 +34,22 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn a_program_that_knows_less_than_the_group_uses_refuses_its_data() {
+fn older_binary_rejects_data_of_a_higher_level() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
-    wait_level(&cluster, 4);
+    wait_for_level(&cluster, 4);
     let report = cluster.admin(0, "GET", "/admin/members").json();
     assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 4}));
     let stats = cluster.admin(0, "GET", "/admin/stats").json();
     assert!(stats["level"] == 4 && stats["supportedLevels"]["highest"] == 4, "{stats}");
 
-    cluster.end(2);
+    cluster.terminate(2);
     let before = rows(&cluster.data_dir(2));
     for _ in 0..2 {
         cluster.start_member_with(2, &[("KVNODE_MAX_LEVEL", "1")]);
         let status = cluster.members[2].as_mut().expect("it was started").wait();
         assert_eq!(status.code(), Some(1), "{}", cluster.log_of(2));
-        assert!(cluster.log_of(2).contains(WORDS), "{}", cluster.log_of(2));
+        assert!(cluster.log_of(2).contains(LEVEL_ERROR), "{}", cluster.log_of(2));
         assert_eq!(rows(&cluster.data_dir(2)), before);
     }
     cluster.write_until_acknowledged(&[0], "meanwhile");
@@ -62,15 +62,15 @@ fn a_program_that_knows_less_than_the_group_uses_refuses_its_data() {
 
 /// Until the level is raised a program can be put back: that is what a hold is for.
 #[test]
-fn a_group_that_holds_its_level_runs_with_the_older_program() {
-    let mut cluster = Cluster::with(&[("KVNODE_HOLD_LEVEL", "true")]);
+fn held_level_allows_rollback_to_older_binary() {
+    let mut cluster = Cluster::with_env(&[("KVNODE_HOLD_LEVEL", "true")]);
     eventually("a leader that says what holds the level", || {
         let report = cluster.admin(cluster.leader(), "GET", "/admin/members").json();
         let held_by = report["levelHeldBy"].as_array()?;
         held_by.iter().any(|by| by == "a was started with --hold-level").then_some(())
     });
-    wait_level(&cluster, 1);
-    cluster.end(2);
+    wait_for_level(&cluster, 1);
+    cluster.terminate(2);
     cluster.start_member_with(2, &[("KVNODE_MAX_LEVEL", "1")]);
     cluster.wait_ready(2);
     cluster.write_until_acknowledged(&[2], "put-back");
@@ -79,39 +79,39 @@ fn a_group_that_holds_its_level_runs_with_the_older_program() {
 }
 
 #[test]
-fn a_level_that_the_program_does_not_know_cannot_be_pretended() {
+fn unsupported_max_level_is_rejected() {
     let logs = tempfile::tempdir().expect("a directory");
     for level in ["0", "9"] {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
-        let errors = member.errors();
-        assert!(errors.contains("must be a feature level between 1 and 4"), "{errors}");
+        let stderr = member.stderr();
+        assert!(stderr.contains("must be a feature level between 1 and 4"), "{stderr}");
     }
 }
 
 #[test]
-fn a_new_cluster_serves_every_call_once_it_is_ready() {
+fn new_cluster_serves_the_full_api_once_ready() {
     let cluster = Cluster::start();
-    let small = Tenant::of(cluster.home(), "small");
-    for number in 0..3 {
-        let port = cluster.port(number, 0);
-        let added = cluster.acme.ask(port, "POST", "counters/n", &[], br#"{"add":1}"#);
+    let small = Tenant::load(cluster.home(), "small");
+    for index in 0..3 {
+        let port = cluster.port(index, 0);
+        let added = cluster.acme.request(port, "POST", "counters/n", &[], br#"{"add":1}"#);
         assert_eq!(added.expect("a response").status, 200);
-        let usage = small.ask(port, "GET", "usage", &[], b"").expect("a response").json();
+        let usage = small.request(port, "GET", "usage", &[], b"").expect("a response").json();
         assert_eq!(usage["limits"]["rateLimit"]["requestsPerSecond"], 5, "{usage}");
     }
 }
 
 #[test]
-fn a_dev_member_is_ready_only_when_its_setup_is_complete() {
+fn dev_member_is_ready_only_after_provisioning() {
     let logs = tempfile::tempdir().expect("a directory");
     let mut member = Member::dev(logs.path(), "dev", &["--log-level", "info"]);
-    let (health, metrics) = (member.logged("health"), member.logged("metrics"));
-    let revision = || get(metrics, "/metrics").figure("kvfleet_revision");
+    let (health, metrics) = (member.logged_address("health"), member.logged_address("metrics"));
+    let revision = || get(metrics, "/metrics").metric("kvfleet_revision");
     eventually("readiness", || is_ready(health).then_some(()));
     let at_readiness = revision();
     let (port, demo) = member.demo();
     assert_eq!(revision(), at_readiness, "the tenant was configured after readiness");
-    let added = demo.ask(port, "POST", "counters/n", &[], br#"{"add":1}"#);
+    let added = demo.request(port, "POST", "counters/n", &[], br#"{"add":1}"#);
     assert_eq!(added.expect("a response").status, 200);
 }

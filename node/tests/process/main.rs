@@ -7,11 +7,10 @@
 )]
 
 mod admin;
-mod alone;
 mod certs;
 mod cluster;
+mod compatibility;
 mod dump_log;
-mod ending;
 mod feeds;
 mod http;
 mod joining;
@@ -19,14 +18,15 @@ mod levels;
 mod member;
 mod membership;
 mod migration;
-mod neighbours;
 mod quarantine;
-mod rates;
+mod rate_limit;
 mod reads;
-mod releases;
 mod replacement;
+mod saturation;
+mod shutdown;
+mod single_member;
 mod stored_data;
-mod strangers;
-mod threads;
+mod tenant_isolation;
 #[path = "../../../proof/src/time_limit.rs"]
 mod time_limit;
+mod unauthenticated;

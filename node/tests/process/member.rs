@@ -13,24 +13,24 @@ use std::{
 use crate::http::Tenant;
 
 /// What most members alone are told.
-pub const DEV: &[&str] = &["--dev", "--data-dir", "data", "--listen", "127.0.0.1:0"];
+pub const DEV_ARGS: &[&str] = &["--dev", "--data-dir", "data", "--listen", "127.0.0.1:0"];
 
 /// How long anything may take that usually takes milliseconds: the machine may be busy.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until `condition` gives something; the process's log is in the panic of one that never does.
 pub fn eventually<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
-    eventually_within(PATIENCE, what, condition)
+    eventually_within(TIMEOUT, what, condition)
 }
 
 /// [`eventually`] with another timeout.
 pub fn eventually_within<T>(timeout: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        if let Some(found) = condition() {
-            return found;
+        if let Some(value) = condition() {
+            return value;
         }
-        assert!(begun.elapsed() < timeout, "{what}: not within {timeout:?}");
+        assert!(started.elapsed() < timeout, "{what}: not within {timeout:?}");
         // There is nothing to wait on in another process but its answers.
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -43,16 +43,16 @@ pub fn kvnode(arguments: &[&str]) -> Output {
 }
 
 /// Makes certificates and keys in this directory; the id of their cluster.
-pub fn certificates(out: &Path) -> String {
-    let made = kvnode(&["certs", "--out", out.to_str().expect("text")]);
-    assert!(made.status.success(), "{made:?}");
-    String::from_utf8_lossy(&made.stdout).trim().to_owned()
+pub fn generate_certs(out: &Path) -> String {
+    let result = kvnode(&["certs", "--out", out.to_str().expect("text")]);
+    assert!(result.status.success(), "{result:?}");
+    String::from_utf8_lossy(&result.stdout).trim().to_owned()
 }
 
 /// What a member is told beside the rest that forms a group alone, with the tenants of `tenants.yaml`.
-pub fn founding(name: &str, base: u16) -> Vec<String> {
+pub fn bootstrap_args(name: &str, base_port: u16) -> Vec<String> {
     let files = ["--signing-key=certs/jwt.pem", "--tenants=tenants.yaml", "--credentials-dir=tokens"];
-    let members = format!("--members={name}=127.0.0.1:{}", base + 4);
+    let members = format!("--members={name}=127.0.0.1:{}", base_port + 4);
     files
         .map(str::to_owned)
         .into_iter()
@@ -63,8 +63,8 @@ pub fn founding(name: &str, base: u16) -> Vec<String> {
 /// A running `kvnode`; killed when dropped.
 pub struct Member {
     child: Child,
-    output: PathBuf,
-    errors: PathBuf,
+    stdout: PathBuf,
+    stderr: PathBuf,
 }
 
 impl Member {
@@ -76,13 +76,13 @@ impl Member {
 
     /// The same with its log elsewhere.
     pub fn start_with_log(logs: &Path, name: &str, command: &mut Command, log: Stdio) -> Member {
-        let [output, errors] = ["out", "err"].map(|kind| logs.join(format!("{name}.{kind}")));
+        let [stdout, stderr] = ["out", "err"].map(|kind| logs.join(format!("{name}.{kind}")));
         command
             .stdin(Stdio::null())
-            .stdout(File::create(&output).expect("a file"))
+            .stdout(File::create(&stdout).expect("a file"))
             .stderr(log);
         let child = command.spawn().expect("the program starts");
-        Member { child, output, errors }
+        Member { child, stdout, stderr }
     }
 
     /// `kvnode` with these arguments, deaf to the variables of the shell that runs the tests.
@@ -95,12 +95,12 @@ impl Member {
     }
 
     /// A member alone with its data in `data`, and with these arguments more.
-    pub fn dev(logs: &Path, name: &str, more: &[&str]) -> Member {
-        Member::kvnode(logs, name, &[DEV, more].concat())
+    pub fn dev(logs: &Path, name: &str, extra_args: &[&str]) -> Member {
+        Member::kvnode(logs, name, &[DEV_ARGS, extra_args].concat())
     }
 
     /// A member of the cluster whose certificates are in `certs`, with its data in this directory and its five ports from `base` on.
-    pub fn of_cluster(home: &Path, cluster: &str, [name, data]: [&str; 2], base: u16, more: &[String]) -> Member {
+    pub fn in_cluster(home: &Path, cluster: &str, [name, data]: [&str; 2], base_port: u16, extra_args: &[String]) -> Member {
         let settings = [
             ("cluster-id", cluster),
             ("name", name),
@@ -113,37 +113,43 @@ impl Member {
         ];
         let settings = settings.map(|(name, value)| format!("--{name}={value}"));
         let ports = ["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"];
-        let ports = ports.iter().zip(base..).map(|(name, port)| format!("--{name}=127.0.0.1:{port}"));
-        let arguments: Vec<String> = settings.into_iter().chain(ports).chain(more.iter().cloned()).collect();
+        let ports = ports
+            .iter()
+            .zip(base_port..)
+            .map(|(name, port)| format!("--{name}=127.0.0.1:{port}"));
+        let arguments: Vec<String> = settings.into_iter().chain(ports).chain(extra_args.iter().cloned()).collect();
         Member::kvnode(home, data, &arguments)
     }
 
     /// Of the process, for a look into `/proc`.
-    pub fn id(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    pub fn output(&self) -> String {
-        std::fs::read_to_string(&self.output).expect("its output")
+    pub fn stdout(&self) -> String {
+        std::fs::read_to_string(&self.stdout).expect("its output")
     }
 
-    pub fn errors(&self) -> String {
-        std::fs::read_to_string(&self.errors).expect("its log")
+    pub fn stderr(&self) -> String {
+        std::fs::read_to_string(&self.stderr).expect("its log")
     }
 
     /// A member alone with no more than so many file descriptors.
-    pub fn limited(logs: &Path, name: &str, descriptors: &str, more: &[&str]) -> Member {
+    pub fn with_fd_limit(logs: &Path, name: &str, descriptors: &str, extra_args: &[&str]) -> Member {
         let mut command = Command::new("bash");
         let script = format!("ulimit -n {descriptors} && exec \"$0\" \"$@\"");
-        command.args(["-c", &script, env!("CARGO_BIN_EXE_kvnode")]).args(DEV).args(more);
+        command
+            .args(["-c", &script, env!("CARGO_BIN_EXE_kvnode")])
+            .args(DEV_ARGS)
+            .args(extra_args);
         Member::start(logs, name, command.current_dir(logs))
     }
 
     /// The address of a port that the log names.
-    pub fn logged(&self, port: &str) -> SocketAddr {
+    pub fn logged_address(&self, port: &str) -> SocketAddr {
         eventually("the line that names the ports", || {
-            let errors = self.errors();
-            let line = errors.lines().find(|line| line.contains("the member is open"))?;
+            let stderr = self.stderr();
+            let line = stderr.lines().find(|line| line.contains("the member is open"))?;
             let after = line.split_once(&format!("{port}="))?.1;
             after.split(' ').next()?.parse().ok()
         })
@@ -151,15 +157,15 @@ impl Member {
 
     /// Its data port and the demo tenant, as soon as it welcomes.
     pub fn demo(&mut self) -> (SocketAddr, Tenant) {
-        parts(&self.curl_line())
+        parse_curl_line(&self.curl_line())
     }
 
     /// The curl line of the welcome.
     pub fn curl_line(&mut self) -> String {
         eventually("the curl line", || {
             self.assert_running();
-            let output = self.output();
-            let complete = output.rsplit_once('\n').map(|(lines, _)| lines.to_owned())?;
+            let stdout = self.stdout();
+            let complete = stdout.rsplit_once('\n').map(|(lines, _)| lines.to_owned())?;
             complete.contains("Ctrl-C").then_some(())?;
             complete.lines().find(|line| line.starts_with("curl ")).map(str::to_owned)
         })
@@ -167,7 +173,7 @@ impl Member {
 
     pub fn assert_running(&mut self) {
         if let Some(status) = self.child.try_wait().expect("our own child") {
-            panic!("it ended with {status}:\n{}\n{}", self.output(), self.errors());
+            panic!("it ended with {status}:\n{}\n{}", self.stdout(), self.stderr());
         }
     }
 
@@ -192,10 +198,10 @@ impl Member {
     }
 
     /// Ends it in good order.
-    pub fn end(mut self) -> (ExitStatus, Duration) {
-        let begun = Instant::now();
+    pub fn terminate(mut self) -> (ExitStatus, Duration) {
+        let started = Instant::now();
         self.signal("TERM");
-        (self.wait(), begun.elapsed())
+        (self.wait(), started.elapsed())
     }
 }
 
@@ -205,14 +211,14 @@ impl Drop for Member {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            let log = std::fs::read_to_string(&self.errors).unwrap_or_default();
-            eprintln!("--- {}\n{log}", self.errors.display());
+            let log = std::fs::read_to_string(&self.stderr).unwrap_or_default();
+            eprintln!("--- {}\n{log}", self.stderr.display());
         }
     }
 }
 
 /// The data port and the demo tenant in a curl line.
-pub fn parts(line: &str) -> (SocketAddr, Tenant) {
+pub fn parse_curl_line(line: &str) -> (SocketAddr, Tenant) {
     let after = |marker: &str| line.split_once(marker).unwrap_or_else(|| panic!("no {marker:?} in {line}")).1;
     let address = after("http://").split('/').next().expect("an address").parse().expect("an address");
     let demo = Tenant {
@@ -226,10 +232,10 @@ pub fn parts(line: &str) -> (SocketAddr, Tenant) {
 pub fn free_ports(count: u16) -> u16 {
     // Each test process begins elsewhere, so that two of them rarely look at the same ports; and so does each test of one process: the ports
     // of one that has just begun are still free.
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let taken = TAKEN.fetch_add(1, Ordering::Relaxed) * 40;
-    let begin = 20_000 + ((std::process::id() % 1_000) as u16 * 30 + taken) % 12_000;
-    let bases = (0..300_u16).map(|step| 20_000 + (begin - 20_000 + step * 40) % 12_000);
-    let free = |base: &u16| (*base..base + count).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+    static CALLS: AtomicU16 = AtomicU16::new(0);
+    let offset = CALLS.fetch_add(1, Ordering::Relaxed) * 40;
+    let first = 20_000 + ((std::process::id() % 1_000) as u16 * 30 + offset) % 12_000;
+    let bases = (0..300_u16).map(|step| 20_000 + (first - 20_000 + step * 40) % 12_000);
+    let free = |base_port: &u16| (*base_port..base_port + count).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
     bases.into_iter().find(free).expect("free ports on this machine")
 }

@@ -14,110 +14,110 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 
 use crate::{
-    http::{Answer, Tenant, administer, is_ready, tls},
-    member::{Member, certificates, eventually, founding, free_ports},
-    replacement::aside,
+    http::{Response, Tenant, admin_request, is_ready, tls},
+    member::{Member, bootstrap_args, eventually, free_ports, generate_certs},
+    replacement::moved_aside,
 };
 
 /// Data, health, metrics, admin and peer port of each seat.
-const PORTS: u16 = 5;
+const PORTS_PER_MEMBER: u16 = 5;
 
-struct Fleet {
-    base: u16,
+struct TestGroup {
+    base_port: u16,
     cluster: String,
     operator: Arc<ClientConfig>,
-    seats: Vec<Option<Member>>,
+    members: Vec<Option<Member>>,
     acme: Tenant,
     // Dropped last: the processes write into it until they are gone.
     directory: tempfile::TempDir,
 }
 
-impl Fleet {
+impl TestGroup {
     /// A group of one, which listens for others.
-    fn of_one() -> Fleet {
+    fn single_member() -> TestGroup {
         let directory = tempfile::tempdir().expect("a directory");
         let certs = directory.path().join("certs");
-        let cluster = certificates(&certs);
+        let cluster = generate_certs(&certs);
         std::fs::write(
             directory.path().join("tenants.yaml"),
             "tenants:\n  - name: acme\n    rateLimit: {requestsPerSecond: 1000000}\n",
         )
         .expect("written");
-        let mut fleet = Fleet {
-            base: free_ports(4 * PORTS),
+        let mut group = TestGroup {
+            base_port: free_ports(4 * PORTS_PER_MEMBER),
             operator: tls(&certs, "operator", &cluster),
             cluster,
-            seats: vec![None, None, None],
+            members: vec![None, None, None],
             acme: Tenant::default(),
             directory,
         };
-        fleet.start(0);
-        fleet.acme = Tenant::of(fleet.directory.path(), "acme");
-        fleet
+        group.start(0);
+        group.acme = Tenant::load(group.directory.path(), "acme");
+        group
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    fn address(&self, seat: usize, port: u16) -> SocketAddr {
-        let seat = u16::try_from(seat).expect("a few seats");
-        ([127, 0, 0, 1], self.base + PORTS * seat + port).into()
+    fn address(&self, index: usize, port: u16) -> SocketAddr {
+        let index = u16::try_from(index).expect("a few seats");
+        ([127, 0, 0, 1], self.base_port + PORTS_PER_MEMBER * index + port).into()
     }
 
-    fn start(&mut self, seat: usize) {
-        let name = format!("m{seat}");
-        let base = self.address(seat, 0).port();
-        let more = if seat == 0 { founding(&name, base) } else { Vec::new() };
-        let member = Member::of_cluster(self.directory.path(), &self.cluster, [&name, &name], base, &more);
-        self.seats[seat] = Some(member);
+    fn start(&mut self, index: usize) {
+        let name = format!("m{index}");
+        let base_port = self.address(index, 0).port();
+        let extra_args = if index == 0 { bootstrap_args(&name, base_port) } else { Vec::new() };
+        let member = Member::in_cluster(self.directory.path(), &self.cluster, [&name, &name], base_port, &extra_args);
+        self.members[index] = Some(member);
     }
 
-    fn call(&self, seat: usize, method: &str, path: &str, body: Option<&Value>) -> io::Result<Answer> {
-        administer(self.address(seat, 3), &self.operator, method, path, body)
+    fn admin_request(&self, index: usize, method: &str, path: &str, body: Option<&Value>) -> io::Result<Response> {
+        admin_request(self.address(index, 3), &self.operator, method, path, body)
     }
 
     /// What a member says of itself.
-    fn report(&self, seat: usize) -> Value {
-        self.call(seat, "GET", "/admin/members", None).expect("an answer").json()
+    fn report(&self, index: usize) -> Value {
+        self.admin_request(index, "GET", "/admin/members", None).expect("an answer").json()
     }
 
-    fn id(&self, seat: usize) -> String {
-        self.report(seat)["id"].as_str().expect("an id").to_owned()
+    fn id(&self, index: usize) -> String {
+        self.report(index)["id"].as_str().expect("an id").to_owned()
     }
 
     /// The id of a member that says that it is blank.
-    fn blank(&self, seat: usize) -> String {
+    fn wait_blank(&self, index: usize) -> String {
         eventually("a blank member", || {
-            let report = self.call(seat, "GET", "/admin/members", None).ok()?.json();
+            let report = self.admin_request(index, "GET", "/admin/members", None).ok()?.json();
             (report["state"] == "Blank").then(|| report["id"].as_str().expect("an id").to_owned())
         })
     }
 
-    fn new_member(&self, seat: usize, id: &str) -> Value {
-        json!({"id": id, "name": format!("m{seat}"), "peer": self.address(seat, 4).to_string()})
+    fn new_member(&self, index: usize, id: &str) -> Value {
+        json!({"id": id, "name": format!("m{index}"), "peer": self.address(index, 4).to_string()})
     }
 
     /// Repeats a call until it is answered as done.
-    fn until_done(&self, seat: usize, method: &str, path: &str, body: Option<&Value>) -> Value {
+    fn retry_until_done(&self, index: usize, method: &str, path: &str, body: Option<&Value>) -> Value {
         eventually(path, || {
-            let answer = self.call(seat, method, path, body).ok()?;
-            match answer.status {
-                200 => Some(answer.json()),
-                202 if answer.json()["done"] == true => Some(answer.json()),
+            let response = self.admin_request(index, method, path, body).ok()?;
+            match response.status {
+                200 => Some(response.json()),
+                202 if response.json()["done"] == true => Some(response.json()),
                 202 => None,
-                409 if answer.json()["retryable"] == true => None,
-                _ => panic!("{method} {path}: {answer:?}"),
+                409 if response.json()["retryable"] == true => None,
+                _ => panic!("{method} {path}: {response:?}"),
             }
         })
     }
 
-    fn wait_ready(&self, seat: usize) {
-        eventually("a ready member", || is_ready(self.address(seat, 1)).then_some(()));
+    fn wait_ready(&self, index: usize) {
+        eventually("a ready member", || is_ready(self.address(index, 1)).then_some(()));
     }
 
-    fn voters(&self, seat: usize) -> usize {
-        let report = self.report(seat);
+    fn voters(&self, index: usize) -> usize {
+        let report = self.report(index);
         let members = report["members"].as_array().expect("a list");
         members.iter().filter(|member| member["voter"] == true).count()
     }
@@ -125,29 +125,29 @@ impl Fleet {
 
 /// covers rows 67, 70, 113
 #[test]
-fn a_group_of_processes_grows_is_repaired_and_shrinks() {
-    let mut fleet = Fleet::of_one();
-    fleet.wait_ready(0);
+fn group_grows_replaces_a_member_and_shrinks() {
+    let mut group = TestGroup::single_member();
+    group.wait_ready(0);
     let stop = AtomicBool::new(false);
 
     // One becomes three.
-    for seat in [1, 2] {
-        fleet.start(seat);
-        let id = fleet.blank(seat);
-        let early = fleet.call(0, "POST", &format!("/admin/members/{id}/promote"), None);
+    for index in [1, 2] {
+        group.start(index);
+        let id = group.wait_blank(index);
+        let early = group.admin_request(0, "POST", &format!("/admin/members/{id}/promote"), None);
         early.expect("an answer").assert_refused(409, "conflict");
-        let added = fleet.until_done(0, "POST", "/admin/members", Some(&fleet.new_member(seat, &id)));
+        let added = group.retry_until_done(0, "POST", "/admin/members", Some(&group.new_member(index, &id)));
         assert!(added["note"].as_str().is_some_and(|note| note.contains("learner")), "{added}");
-        let promoted = fleet.until_done(seat, "POST", &format!("/admin/members/{id}/promote"), None);
-        let voters = seat + 1;
+        let promoted = group.retry_until_done(index, "POST", &format!("/admin/members/{id}/promote"), None);
+        let voters = index + 1;
         let note = promoted["note"].as_str();
         assert_eq!(note.is_some(), voters == 2, "an even number is remarked on: {promoted}");
-        fleet.wait_ready(seat);
+        group.wait_ready(index);
     }
-    eventually("three voters", || (fleet.voters(0) == 3).then_some(()));
+    eventually("three voters", || (group.voters(0) == 3).then_some(()));
 
     let written = std::thread::scope(|scope| {
-        let (stop, port, acme) = (&stop, fleet.address(0, 0), fleet.acme.clone());
+        let (stop, port, acme) = (&stop, group.address(0, 0), group.acme.clone());
         let writer = scope.spawn(move || {
             let mut written = Vec::new();
             for number in 0.. {
@@ -155,8 +155,8 @@ fn a_group_of_processes_grows_is_repaired_and_shrinks() {
                     break;
                 }
                 let key = format!("k{number}");
-                let answer = acme.ask(port, "PUT", &format!("keys/{key}"), &[], key.as_bytes());
-                if answer.is_ok_and(|answer| answer.status == 201) {
+                let response = acme.request(port, "PUT", &format!("keys/{key}"), &[], key.as_bytes());
+                if response.is_ok_and(|response| response.status == 201) {
                     written.push(key);
                 }
             }
@@ -164,114 +164,121 @@ fn a_group_of_processes_grows_is_repaired_and_shrinks() {
         });
 
         // The third dies and its disk with it: another one takes its place, at its address.
-        let old = fleet.id(2);
-        fleet.seats[2].take().expect("it runs").kill();
-        std::fs::remove_dir_all(fleet.path("m2")).expect("removed");
-        fleet.start(2);
-        let new = fleet.blank(2);
+        let old = group.id(2);
+        group.members[2].take().expect("it runs").kill();
+        std::fs::remove_dir_all(group.path("m2")).expect("removed");
+        group.start(2);
+        let new = group.wait_blank(2);
         assert_ne!(new, old);
-        let body = fleet.new_member(2, &new);
-        let taken = fleet.call(1, "POST", "/admin/members", Some(&body)).expect("an answer");
+        let body = group.new_member(2, &new);
+        let taken = group.admin_request(1, "POST", "/admin/members", Some(&body)).expect("an answer");
         assert_eq!(taken.status, 409, "the lost one still has its address: {taken:?}");
-        fleet.until_done(1, "POST", &format!("/admin/members/{old}/replace"), Some(&body));
-        fleet.wait_ready(2);
-        let members = fleet.report(0)["members"].clone();
+        group.retry_until_done(1, "POST", &format!("/admin/members/{old}/replace"), Some(&body));
+        group.wait_ready(2);
+        let members = group.report(0)["members"].clone();
         assert!(!members.to_string().contains(&old), "{members}");
-        assert_eq!(fleet.voters(0), 3);
+        assert_eq!(group.voters(0), 3);
 
         // Three become two and one; the member that left is blank again, under another id, and its data is beside it.
-        for seat in [2, 1] {
-            let id = fleet.id(seat);
-            fleet.until_done(0, "DELETE", &format!("/admin/members/{id}"), None);
-            assert_ne!(fleet.blank(seat), id, "an id is never used again");
-            let kept = aside(&fleet.path(&format!("m{seat}")), "removed-");
-            assert!(!kept.is_empty(), "what it held is set aside");
+        for index in [2, 1] {
+            let id = group.id(index);
+            group.retry_until_done(0, "DELETE", &format!("/admin/members/{id}"), None);
+            assert_ne!(group.wait_blank(index), id, "an id is never used again");
+            let moved = moved_aside(&group.path(&format!("m{index}")), "removed-");
+            assert!(!moved.is_empty(), "what it held is set aside");
         }
-        let last = fleet.call(0, "DELETE", &format!("/admin/members/{}", fleet.id(0)), None);
+        let last = group.admin_request(0, "DELETE", &format!("/admin/members/{}", group.id(0)), None);
         let last = last.expect("an answer");
         assert_eq!((last.status, last.json()["retryable"].as_bool()), (409, Some(false)), "{last:?}");
 
         // And the member that left may come back, as another.
-        let id = fleet.blank(1);
-        fleet.until_done(0, "POST", "/admin/members", Some(&fleet.new_member(1, &id)));
-        fleet.until_done(0, "POST", &format!("/admin/members/{id}/promote"), None);
-        fleet.wait_ready(1);
+        let id = group.wait_blank(1);
+        group.retry_until_done(0, "POST", "/admin/members", Some(&group.new_member(1, &id)));
+        group.retry_until_done(0, "POST", &format!("/admin/members/{id}/promote"), None);
+        group.wait_ready(1);
         stop.store(true, Ordering::Relaxed);
         writer.join().expect("no panic")
     });
     assert!(written.len() > 50, "{} writes", written.len());
     for key in written.iter().step_by(7).chain(written.last()) {
-        let found = fleet.acme.ask(fleet.address(1, 0), "GET", &format!("keys/{key}"), &[], b"");
-        assert_eq!(found.expect("an answer").text(), *key);
+        let stored = group.acme.request(group.address(1, 0), "GET", &format!("keys/{key}"), &[], b"");
+        assert_eq!(stored.expect("an answer").text(), *key);
     }
 }
 
-impl Fleet {
-    fn take_in(&self, leader: usize, seat: usize) {
-        let id = self.blank(seat);
-        self.until_done(leader, "POST", "/admin/members", Some(&self.new_member(seat, &id)));
-        self.until_done(leader, "POST", &format!("/admin/members/{id}/promote"), None);
-        self.wait_ready(seat);
+impl TestGroup {
+    fn add_voter(&self, leader: usize, index: usize) {
+        let id = self.wait_blank(index);
+        self.retry_until_done(leader, "POST", "/admin/members", Some(&self.new_member(index, &id)));
+        self.retry_until_done(leader, "POST", &format!("/admin/members/{id}/promote"), None);
+        self.wait_ready(index);
     }
 
-    fn kill(&mut self, seat: usize) {
-        self.seats[seat].take().expect("it runs").kill();
+    fn kill(&mut self, index: usize) {
+        self.members[index].take().expect("it runs").kill();
     }
 
     /// The status of the first answer that is no 5xx.
-    fn key(&self, seat: usize, method: &str, key: &str) -> u16 {
+    fn key_status(&self, index: usize, method: &str, key: &str) -> u16 {
         let body: &[u8] = if method == "PUT" { b"v" } else { b"" };
         eventually("an answer about a key", || {
-            let answer = self.acme.ask(self.address(seat, 0), method, &format!("keys/{key}"), &[], body);
-            answer.ok().map(|answer| answer.status).filter(|status| *status < 500)
+            let response = self.acme.request(self.address(index, 0), method, &format!("keys/{key}"), &[], body);
+            response.ok().map(|response| response.status).filter(|status| *status < 500)
         })
     }
 }
 
 #[test]
-fn a_group_is_rebuilt_from_a_survivor_and_the_old_majority_is_fenced() {
-    let mut fleet = Fleet::of_one();
-    for seat in [1, 2] {
-        fleet.start(seat);
-        fleet.take_in(0, seat);
+fn rebuild_from_survivor_fences_the_old_majority() {
+    let mut group = TestGroup::single_member();
+    for index in [1, 2] {
+        group.start(index);
+        group.add_voter(0, index);
     }
-    assert!(fleet.key(0, "PUT", "before") < 300);
-    assert_eq!(fleet.key(2, "GET", "before"), 200);
-    let old_id = fleet.id(2);
-    let order = json!({"clusterId": fleet.cluster, "survivor": old_id, "term": 1_000_000_000});
-    let rebuild = |fleet: &Fleet| fleet.call(2, "POST", "/admin/membership/rebuild", Some(&order)).expect("an answer");
-    rebuild(&fleet).assert_refused(409, "conflict");
+    assert!(group.key_status(0, "PUT", "before") < 300);
+    assert_eq!(group.key_status(2, "GET", "before"), 200);
+    let old_id = group.id(2);
+    let body = json!({"clusterId": group.cluster, "survivor": old_id, "term": 1_000_000_000});
+    let rebuild = |group: &TestGroup| {
+        group
+            .admin_request(2, "POST", "/admin/membership/rebuild", Some(&body))
+            .expect("an answer")
+    };
+    rebuild(&group).assert_refused(409, "conflict");
 
-    fleet.kill(0);
-    fleet.kill(1);
-    std::fs::write(fleet.path("certs/fence-s0.json"), order.to_string()).expect("written");
+    group.kill(0);
+    group.kill(1);
+    std::fs::write(group.path("certs/fence-s0.json"), body.to_string()).expect("written");
     // The fence spares the survivor.
-    fleet.kill(2);
-    fleet.start(2);
-    eventually("the admin port", || fleet.call(2, "GET", "/admin/members", None).ok());
-    assert_eq!(rebuild(&fleet).status, 204);
-    assert!(fleet.seats[2].take().expect("it ran").wait().success());
-    let left = std::fs::read(fleet.path("m2/rebuild.json")).expect("the order");
-    fleet.start(2);
-    assert!(fleet.key(2, "PUT", "after") < 300);
-    assert_ne!(fleet.id(2), old_id, "frames of the old group must not reach it");
-    assert_eq!(rebuild(&fleet).status, 204, "repeated");
-    fleet.kill(2);
+    group.kill(2);
+    group.start(2);
+    eventually("the admin port", || group.admin_request(2, "GET", "/admin/members", None).ok());
+    assert_eq!(rebuild(&group).status, 204);
+    assert!(group.members[2].take().expect("it ran").wait().success());
+    let pending = std::fs::read(group.path("m2/rebuild.json")).expect("the order");
+    group.start(2);
+    assert!(group.key_status(2, "PUT", "after") < 300);
+    assert_ne!(group.id(2), old_id, "frames of the old group must not reach it");
+    assert_eq!(rebuild(&group).status, 204, "repeated");
+    group.kill(2);
 
     // A majority of the old group returns while the new one cannot be asked.
-    for seat in [0, 1] {
-        fleet.start(seat);
-        let report = eventually("the admin port", || fleet.call(seat, "GET", "/admin/members", None).ok()).json();
+    for index in [0, 1] {
+        group.start(index);
+        let report = eventually("the admin port", || group.admin_request(index, "GET", "/admin/members", None).ok()).json();
         assert_eq!(report["state"], "Quarantined", "{report}");
     }
     // As after a crash before the order was removed.
-    std::fs::write(fleet.path("m2/rebuild.json"), left).expect("written");
-    fleet.start(2);
-    fleet.wait_ready(2);
-    fleet.until_done(1, "POST", "/admin/release", None);
-    fleet.take_in(2, 1);
+    std::fs::write(group.path("m2/rebuild.json"), pending).expect("written");
+    group.start(2);
+    group.wait_ready(2);
+    group.retry_until_done(1, "POST", "/admin/release", None);
+    group.add_voter(2, 1);
     // The fence spares members of the new group.
-    fleet.kill(1);
-    fleet.start(1);
-    assert_eq!((fleet.key(1, "GET", "before"), fleet.key(1, "GET", "after")), (200, 200));
+    group.kill(1);
+    group.start(1);
+    assert_eq!(
+        (group.key_status(1, "GET", "before"), group.key_status(1, "GET", "after")),
+        (200, 200)
+    );
 }

@@ -7,21 +7,21 @@ use serde_json::Value;
 use crate::{
     http::get,
     member::{Member, eventually, kvnode},
-    stored_data::Stored,
+    stored_data::StoredData,
 };
 
 fn wait_for_line(member: &Member, text: &str) {
-    eventually(text, || member.errors().contains(text).then_some(()));
+    eventually(text, || member.stderr().contains(text).then_some(()));
 }
 
 #[test]
-fn a_migration_that_signals_interrupt_is_finished_by_a_later_start() {
-    let stored = Stored::of("0.1.0");
+fn interrupted_migration_completes_on_a_later_start() {
+    let stored = StoredData::unpack("0.1.0");
     for (signal, line) in [("TERM", "migrating the data"), ("KILL", "Checked"), ("TERM", "RowsWritten")] {
         let mut member = stored.start(&[]);
         // On a fast machine an earlier round may have finished the migration.
         eventually(line, || {
-            let log = member.errors();
+            let log = member.stderr();
             (log.contains(line) || log.contains("the member is open")).then_some(())
         });
         member.signal(signal);
@@ -32,8 +32,8 @@ fn a_migration_that_signals_interrupt_is_finished_by_a_later_start() {
 }
 
 #[test]
-fn a_migrating_member_is_alive_and_started_but_not_ready() {
-    let stored = Stored::of("0.1.0");
+fn migrating_member_is_live_and_started_but_not_ready() {
+    let stored = StoredData::unpack("0.1.0");
     // The migration blocks when it opens this pipe to write the new pointer.
     let pipe = stored.data().join("sm/CURRENT.tmp");
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
@@ -43,7 +43,7 @@ fn a_migrating_member_is_alive_and_started_but_not_ready() {
     assert_eq!((get(health, "/livez").status, get(health, "/startupz").status), (200, 200));
     let ready = get(health, "/readyz");
     assert!(ready.status == 503 && ready.text().contains("migrating"), "{ready:?}");
-    member.end();
+    member.terminate();
 
     fs::remove_file(pipe).unwrap();
     let mut member = stored.start(&[]);
@@ -52,8 +52,8 @@ fn a_migrating_member_is_alive_and_started_but_not_ready() {
 }
 
 #[test]
-fn damaged_old_data_ends_the_process_and_is_neither_quarantined_nor_replaced() {
-    let stored = Stored::of("0.1.0");
+fn damaged_old_data_exits_without_quarantine_or_replacement() {
+    let stored = StoredData::unpack("0.1.0");
     let segment = stored.data().join("raft/00000000000000000001.seg");
     let intact = fs::read(&segment).unwrap();
     let mut damaged = intact.clone();
@@ -67,7 +67,7 @@ fn damaged_old_data_ends_the_process_and_is_neither_quarantined_nor_replaced() {
 
     let mut member = stored.start(&["--self-replace=true", &format!("--members=a={}", stored.port(4))]);
     assert_eq!(member.wait().code(), Some(1));
-    let log = member.errors();
+    let log = member.stderr();
     for part in ["release 0.1.0 is damaged", "restore the directory", "00000000000000000001.seg"] {
         assert!(log.contains(part), "`{part}` is missing in {log}");
     }
@@ -79,18 +79,18 @@ fn damaged_old_data_ends_the_process_and_is_neither_quarantined_nor_replaced() {
 }
 
 #[test]
-fn a_quarantined_directory_stays_quarantined_and_is_not_migrated() {
-    let stored = Stored::of("0.1.0");
+fn quarantined_directory_is_not_migrated() {
+    let stored = StoredData::unpack("0.1.0");
     fs::write(stored.data().join("quarantine.json"), r#"{"reason": "a scrub failed"}"#).unwrap();
     let member = stored.start(&[]);
     wait_for_line(&member, "a scrub failed");
-    assert!(!member.errors().contains("migrating"));
+    assert!(!member.stderr().contains("migrating"));
     assert_eq!(fs::read_to_string(stored.data().join("sm/CURRENT")).unwrap(), "0");
 }
 
 #[test]
 fn dump_log_prints_the_entries_of_an_unmigrated_directory() {
-    let stored = Stored::of("0.1.0");
+    let stored = StoredData::unpack("0.1.0");
     let output = kvnode(&["dump-log", "--data-dir", stored.data().to_str().unwrap()]);
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8(output.stdout).unwrap();

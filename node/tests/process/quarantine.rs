@@ -34,7 +34,7 @@ pub fn restart_damaged(cluster: &mut Cluster, victim: usize) {
 
 /// covers rows 41, 111
 #[test]
-fn a_damaged_log_is_quarantined_and_never_votes() {
+fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let mut cluster = Cluster::start();
     cluster.write(&[0, 1, 2], 20);
     let leader = cluster.leader();
@@ -43,8 +43,8 @@ fn a_damaged_log_is_quarantined_and_never_votes() {
     restart_damaged(&mut cluster, victim);
 
     let not_ready = eventually("the reason on the health port", || {
-        let answer = request(cluster.port(victim, 1), "GET", "/readyz", &[], b"").ok()?;
-        answer.text().contains("quarantined").then_some(answer)
+        let response = request(cluster.port(victim, 1), "GET", "/readyz", &[], b"").ok()?;
+        response.text().contains("quarantined").then_some(response)
     });
     not_ready.assert_refused(503, "quarantined");
     assert!(not_ready.text().contains("damaged in"), "{not_ready:?}");
@@ -52,9 +52,9 @@ fn a_damaged_log_is_quarantined_and_never_votes() {
         assert_eq!(get(cluster.port(victim, 1), path).status, 200, "{path}");
     }
     let metrics = cluster.metrics(victim);
-    assert_eq!(metrics.figure("kvfleet_quarantined"), 1);
+    assert_eq!(metrics.metric("kvfleet_quarantined"), 1);
     assert!(!metrics.text().contains("kvfleet_raft_term"), "{}", metrics.text());
-    let refused = cluster.call(victim, "GET", "k0", "").expect("an answer");
+    let refused = cluster.request(victim, "GET", "k0", "").expect("an answer");
     refused.assert_refused(503, "quarantined");
 
     let report = cluster.admin(victim, "GET", "/admin/members");
@@ -69,14 +69,14 @@ fn a_damaged_log_is_quarantined_and_never_votes() {
     cluster.assert_written(other);
     cluster.kill(leader);
     // It waits for a leader as long as a request may take: several elections.
-    let refused = cluster.call(other, "PUT", "nobody", "v").expect("an answer");
+    let refused = cluster.request(other, "PUT", "nobody", "v").expect("an answer");
     assert!(matches!(refused.status, 503 | 504), "{refused:?}");
-    assert_eq!(cluster.metrics(other).figure("kvfleet_raft_is_leader"), 0);
+    assert_eq!(cluster.metrics(other).metric("kvfleet_raft_is_leader"), 0);
     cluster.start_member(leader);
     cluster.wait_ready(leader);
     cluster.wait_ready(other);
     cluster.assert_written(other);
 
-    let (status, _) = cluster.end(victim);
+    let (status, _) = cluster.terminate(victim);
     assert_eq!(status.code(), Some(0), "SIGTERM ends a quarantined member well");
 }

@@ -27,14 +27,14 @@ fn compat() -> PathBuf {
 }
 
 /// An unpacked data directory, with new certificates for its cluster.
-pub struct Stored {
+pub struct StoredData {
     home: tempfile::TempDir,
     expected: Value,
-    base: u16,
+    base_port: u16,
 }
 
-impl Stored {
-    pub fn of(version: &str) -> Stored {
+impl StoredData {
+    pub fn unpack(version: &str) -> StoredData {
         let (home, release) = (tempfile::tempdir().unwrap(), compat().join(version));
         let expected = fs::read(release.join("data.json")).unwrap_or_else(|error| panic!("run compat/make-data {version}: {error}"));
         let expected: Value = serde_json::from_slice(&expected).unwrap();
@@ -43,11 +43,11 @@ impl Stored {
         assert!(tar.status().unwrap().success());
         let certs = home.path().join("certs");
         let cluster = expected["cluster"].as_str().unwrap();
-        let made = kvnode(&["certs", "--cluster-id", cluster, "--out", certs.to_str().unwrap()]);
-        assert!(made.status.success(), "{made:?}");
+        let output = kvnode(&["certs", "--cluster-id", cluster, "--out", certs.to_str().unwrap()]);
+        assert!(output.status.success(), "{output:?}");
         fs::write(certs.join("jwks.json"), expected["jwks"].to_string()).unwrap();
-        let base = free_ports(5);
-        Stored { home, expected, base }
+        let base_port = free_ports(5);
+        StoredData { home, expected, base_port }
     }
 
     pub fn data(&self) -> PathBuf {
@@ -56,7 +56,7 @@ impl Stored {
 
     pub fn start(&self, flags: &[&str]) -> Member {
         let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        Member::of_cluster(self.home.path(), self.cluster(), ["a", "data"], self.base, &flags)
+        Member::in_cluster(self.home.path(), self.cluster(), ["a", "data"], self.base_port, &flags)
     }
 
     /// Compares tenants, usage, settings, tokens and every record. Reactivates the tenants that refuse reads.
@@ -124,20 +124,20 @@ impl Stored {
 
     /// Offset 0 is the data port, 1 the health port, 3 the admin port, 4 the peer port.
     pub fn port(&self, offset: u16) -> SocketAddr {
-        ([127, 0, 0, 1], self.base + offset).into()
+        ([127, 0, 0, 1], self.base_port + offset).into()
     }
 
     fn cluster(&self) -> &str {
         self.expected["cluster"].as_str().unwrap()
     }
 
-    fn get(&self, tenant: &str, path: &str) -> http::Answer {
-        self.tenant(tenant).ask(self.port(0), "GET", path, &[], b"").unwrap()
+    fn get(&self, tenant: &str, path: &str) -> http::Response {
+        self.tenant(tenant).request(self.port(0), "GET", path, &[], b"").unwrap()
     }
 
     fn admin(&self, method: &str, path: &str, body: Option<&Value>) -> Value {
         let tls = http::tls(&self.home.path().join("certs"), "operator", self.cluster());
-        let response = http::administer(self.port(3), &tls, method, &format!("/admin/{path}"), body).unwrap();
+        let response = http::admin_request(self.port(3), &tls, method, &format!("/admin/{path}"), body).unwrap();
         assert_eq!(response.status, 200, "{method} {path}: {}", response.text());
         response.json()
     }
@@ -159,24 +159,24 @@ fn sha256(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn the_data_of_every_release_is_served_unchanged_and_takes_writes() {
+fn data_of_every_release_is_served_unchanged_and_writable() {
     let releases = fs::read_to_string(compat().join("releases")).unwrap();
     let releases = releases.lines().filter(|line| !line.starts_with('#'));
     let versions: Vec<&str> = releases.filter_map(|line| line.split_whitespace().next()).collect();
     assert!(versions.len() >= 2, "{versions:?}");
     for version in versions {
         println!("release {version}");
-        let stored = Stored::of(version);
+        let stored = StoredData::unpack(version);
         let mut member = stored.start(&[]);
         stored.assert_served(&mut member);
 
         let (tenant, data) = (stored.tenant("kinds"), stored.port(0));
         let largest = vec![7; 8 << 20];
-        assert_eq!(tenant.ask(data, "PUT", "keys/new", &[], &largest).unwrap().status, 201);
+        assert_eq!(tenant.request(data, "PUT", "keys/new", &[], &largest).unwrap().status, 201);
         member.kill();
         let member = stored.start(&[]);
         eventually("readiness", || is_ready(stored.port(1)).then_some(()));
-        assert!(tenant.ask(data, "GET", "keys/new", &[], b"").unwrap().body == largest);
-        assert!(!member.errors().contains("migrating"), "{}", member.errors());
+        assert!(tenant.request(data, "GET", "keys/new", &[], b"").unwrap().body == largest);
+        assert!(!member.stderr().contains("migrating"), "{}", member.stderr());
     }
 }

@@ -3,9 +3,9 @@
 //! In: the objects, and one step of the plan. Out: an [`Outcome`]. What stops one part stops those after it, and is a finding for status.
 //! In a pause nothing is written but certificates: what waits for its end is found out. Absent: decisions.
 
-mod marks;
+mod metadata;
 pub mod objects;
-pub mod options;
+pub mod optional;
 pub mod secrets;
 mod steps;
 
@@ -16,33 +16,33 @@ use kvfleet_crds::cluster::Formation;
 
 use self::secrets::Origin;
 use super::{
-    execute::{claims::let_go, settings},
-    notes::Notes,
+    execute::{claims::release_retained, settings},
+    reconcile_state::ReconcileState,
     objects::Objects,
     observe::{Observed, pods::has_members},
     outcome::Outcome,
-    plan::{evidence::Evidence, pass},
+    plan::{input::PlanInput, next_steps},
     runnable,
-    validate::{Validated, check_tenancy, check_window, offered_image},
+    validate::{Validated, check_tenancy, check_window, default_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
 /// How often the Secrets are looked at while their watch does not work.
-const SECRETS: Duration = Duration::from_secs(30);
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Carries it out. What is to stay is let go of first, whatever is wrong with the spec.
-pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(Objects, Validated), Error>, notes: &mut Notes) -> Outcome {
-    if let Some(error) = observed.unread.take() {
-        return Outcome::stopped(error);
+pub async fn apply(context: &Context, observed: &mut Observed, built: Result<(Objects, Validated), Error>, state: &mut ReconcileState) -> Outcome {
+    if let Some(error) = observed.fetch_error.take() {
+        return Outcome::failed(error);
     }
-    let bound = let_go(context, observed).await.err();
-    let mut outcome = match wanted {
-        Ok((objects, validated)) => Box::pin(carry_out(context, observed, objects, validated, notes)).await,
-        Err(error) => Outcome::stopped(error),
+    let release_error = release_retained(context, observed).await.err();
+    let mut outcome = match built {
+        Ok((objects, validated)) => Box::pin(apply_built(context, observed, objects, validated, state)).await,
+        Err(error) => Outcome::failed(error),
     };
-    outcome.trouble = outcome
-        .trouble
-        .or(bound)
+    outcome.error = outcome
+        .error
+        .or(release_error)
         .or(runnable::check(&observed.cluster.spec).err())
         .or(check_tenancy(&observed.cluster.spec, &context.config).err())
         .or(check_window(&observed.cluster.spec, observed.now).err())
@@ -53,53 +53,53 @@ pub async fn apply(context: &Context, observed: &mut Observed, wanted: Result<(O
     outcome
 }
 
-async fn carry_out(context: &Context, observed: &mut Observed, objects: Objects, validated: Validated, notes: &mut Notes) -> Outcome {
+async fn apply_built(context: &Context, observed: &mut Observed, objects: Objects, validated: Validated, state: &mut ReconcileState) -> Outcome {
     let mut outcome = Outcome::default();
     let spec_hash = objects.spec_hash.clone();
     if observed.cluster.spec.maintenance.paused {
-        outcome.step = pass(&Evidence::of(observed, &objects.spec_hash)).pop();
-        match Box::pin(compare(context, &validated, observed, notes, &objects)).await {
-            Ok(differs) => outcome.differs = differs,
-            Err(error) => outcome.trouble = Some(error),
+        outcome.step = next_steps(&PlanInput::of(observed, &objects.spec_hash)).pop();
+        match Box::pin(check_while_paused(context, &validated, observed, state, &objects)).await {
+            Ok(drifted) => outcome.drifted = drifted,
+            Err(error) => outcome.error = Some(error),
         }
         if observed.formation() == Formation::Formed {
-            outcome.settings = settings::compare(&validated, observed, &notes.settings).await.err();
+            outcome.settings_error = settings::compare(&validated, observed, &state.settings).await.err();
         }
     } else {
         let origin = match has_members(observed) {
             true => Origin::Running,
             false => Origin::New,
         };
-        let secrets = Box::pin(ensure_secrets(context, &validated, observed, notes, origin)).await;
-        outcome = Box::pin(steps::take(context, &validated, observed, notes, objects, secrets)).await;
-        tell_upgrade(context, &validated, observed, notes).await;
+        let secrets = Box::pin(ensure_secrets(context, &validated, observed, state, origin)).await;
+        outcome = Box::pin(steps::run(context, &validated, observed, state, objects, secrets)).await;
+        report_upgrade(context, &validated, observed, state).await;
     }
-    match Box::pin(options::ensure(context, &validated, observed, &spec_hash, &mut notes.options)).await {
-        Ok(differs) if observed.cluster.spec.maintenance.paused => outcome.differs.extend(differs),
+    match Box::pin(optional::ensure(context, &validated, observed, &spec_hash, &mut state.optional)).await {
+        Ok(drifted) if observed.cluster.spec.maintenance.paused => outcome.drifted.extend(drifted),
         Ok(_) => {}
-        Err(error) => outcome.trouble = outcome.trouble.or(Some(error)),
+        Err(error) => outcome.error = outcome.error.or(Some(error)),
     }
     if !observed.cluster.spec.maintenance.paused {
-        let marked = Box::pin(marks::ensure(context, &validated, observed)).await;
-        outcome.trouble = outcome.trouble.or(marked.err());
+        let patched = Box::pin(metadata::ensure(context, &validated, observed)).await;
+        outcome.error = outcome.error.or(patched.err());
     }
-    outcome.trust.clone_from(&notes.trust.status);
+    outcome.trust.clone_from(&state.trust.status);
     outcome.validated = Some(validated);
     outcome
 }
 
 /// What a pause lets through: certificates are renewed where there are members, and the rest is only looked at.
-async fn compare(
+async fn check_while_paused(
     context: &Context,
     validated: &Validated,
     observed: &Observed,
-    notes: &mut Notes,
+    state: &mut ReconcileState,
     objects: &Objects,
 ) -> Result<Vec<String>, Error> {
     if has_members(observed) {
-        ensure_secrets(context, validated, observed, notes, Origin::Running).await?;
+        ensure_secrets(context, validated, observed, state, Origin::Running).await?;
     }
-    objects::differing(context, objects).await
+    objects::drifted(context, objects).await
 }
 
 /// At once where something says that they are not good: no way to the members, a certificate that cannot be used, volumes that they do not
@@ -108,31 +108,31 @@ async fn ensure_secrets(
     context: &Context,
     validated: &Validated,
     observed: &Observed,
-    notes: &mut Notes,
+    state: &mut ReconcileState,
     origin: Origin,
 ) -> Result<(), Error> {
     if observed.shard > 0 {
         // They are the whole cluster's: the look at the first shard keeps them.
         return Ok(());
     }
-    let volumes = secrets::volumes(validated, observed);
-    let is_spoilt = context.admins.trouble(&observed.key()).is_some();
-    let is_known = |(at, known): &(Instant, _)| context.secrets.is_current(&observed.key(), *at, SECRETS) && *known == volumes;
-    if observed.admin.is_some() && !is_spoilt && notes.trust.is_calm(observed) && notes.secrets.as_ref().is_some_and(is_known) {
+    let volumes = secrets::claim_inputs(validated, observed);
+    let is_invalid = context.admins.last_error(&observed.key()).is_some();
+    let is_fresh = |(checked_at, checked_volumes): &(Instant, _)| context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes;
+    if observed.admin.is_some() && !is_invalid && state.trust.is_settled(observed) && state.secrets.as_ref().is_some_and(is_fresh) {
         return Ok(());
     }
-    notes.secrets = None;
-    let begun = Instant::now();
-    secrets::ensure(context, validated, observed, origin, &mut notes.trust).await?;
-    notes.secrets = Some((begun, volumes));
+    state.secrets = None;
+    let started = Instant::now();
+    secrets::ensure(context, validated, observed, origin, &mut state.trust).await?;
+    state.secrets = Some((started, volumes));
     Ok(())
 }
 
 /// Tells once that a newer image is there.
-async fn tell_upgrade(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes) {
-    let default = offered_image(&observed.cluster, &context.config);
-    let is_newer = observed.shard == 0 && !observed.cluster.spec.image.names_version() && validated.image != default;
-    if !is_newer || std::mem::replace(&mut notes.upgrade_told, true) {
+async fn report_upgrade(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState) {
+    let default = default_image(&observed.cluster, &context.config);
+    let is_newer = observed.shard == 0 && !observed.cluster.spec.image.has_version() && validated.image != default;
+    if !is_newer || std::mem::replace(&mut state.upgrade_reported, true) {
         return;
     }
     let note = format!(

@@ -6,64 +6,64 @@ use kvfleet_crds::cluster::{Formation, ShardStatus};
 
 use super::{
     objects::template,
-    observe::{Observed, obstacles::Obstacle},
+    observe::{Observed, blockers::PodBlocker},
     plan::{
         Step,
-        evidence::{Drift, Evidence},
-        pass,
-        restart::{Act, Restart},
+        input::{Drift, PlanInput},
+        next_steps,
+        restart::{Action, Restart},
         rollout,
     },
-    shard::MOST_PODS,
+    shard::MAX_PODS,
     validate::Validated,
 };
 
 /// Brings the record up to date. Returns what pods are built from where that is not the present spec.
-pub fn record(observed: &mut Observed, validated: &Validated, obstacles: &[Obstacle]) -> Option<Validated> {
-    let wanted = template::record(validated);
-    let mut next = rollout::advance(observed, &wanted, obstacles);
+pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &[PodBlocker]) -> Option<Validated> {
+    let desired = template::record(validated);
+    let mut next = rollout::advance(observed, &desired, blockers);
     next.last_good
-        .take_if(|good| good.hash != wanted.hash && template::restore(validated, good).is_none());
+        .take_if(|good| good.hash != desired.hash && template::restore(validated, good).is_none());
     // Where all are stopped, none is expected back, and the size from before is kept for the next start.
     next.restarting.take_if(|_| validated.members == 0);
     let restarting = next.restarting.as_ref().map(|restarting| restarting.pod.clone());
     // A set that was scaled up by hand has made claims too.
-    let in_set = observed.set.as_ref().map(|set| set.replicas.min(MOST_PODS));
+    let set_replicas = observed.stateful_set.as_ref().map(|set| set.replicas.min(MAX_PODS));
     // So has one that shrinks before its group is formed.
     let is_unformed = |shard: &&mut ShardStatus| shard.index == observed.shard && shard.formation != Formation::Formed;
     if let Some(shard) = observed.status.shards.iter_mut().find(is_unformed) {
-        shard.most_pods = shard.most_pods.max(in_set);
+        shard.most_pods = shard.most_pods.max(set_replicas);
     }
-    let shard = formed(observed)?;
+    let shard = formed_shard(observed)?;
     shard.rollout = Some(next).filter(|next| *next != Default::default());
-    let most_pods = shard.most_pods.max(shard.pods).max(in_set);
+    let most_pods = shard.most_pods.max(shard.pods).max(set_replicas);
     shard.pods = Some(validated.members).filter(|pods| *pods > 0).or(shard.pods);
     shard.most_pods = most_pods.filter(|_| most_pods > shard.pods);
     observed.restarting = restarting;
-    template::restore(validated, rollout::fallback(observed, &wanted.hash)?)
+    template::restore(validated, rollout::fallback(observed, &desired.hash)?)
 }
 
 /// The steps of this look, where pods of the present spec have this hash. A restart among them is added to the record.
 pub fn steps(observed: &mut Observed, spec_hash: &str, drift: Drift) -> Vec<Step> {
-    let steps = pass(&Evidence {
+    let steps = next_steps(&PlanInput {
         drift,
-        ..Evidence::of(observed, spec_hash)
+        ..PlanInput::of(observed, spec_hash)
     });
     if let Some(Step::Restart(Restart {
-        act: Act::Evict(pod) | Act::Delete(pod),
+        action: Action::Evict(pod) | Action::Delete(pod),
         ..
     })) = steps.last()
         && observed.restarting.as_ref() != Some(pod)
     {
-        let restarting = rollout::begin(observed, pod, spec_hash);
-        if let Some(shard) = formed(observed) {
+        let restarting = rollout::begin_restart(observed, pod, spec_hash);
+        if let Some(shard) = formed_shard(observed) {
             shard.rollout.get_or_insert_default().restarting = restarting;
         }
     }
     steps
 }
 
-fn formed(observed: &mut Observed) -> Option<&mut ShardStatus> {
+fn formed_shard(observed: &mut Observed) -> Option<&mut ShardStatus> {
     let mut shards = observed.status.shards.iter_mut();
     shards.find(|shard| shard.index == observed.shard && shard.formation == Formation::Formed)
 }

@@ -4,14 +4,14 @@
 //! status names the members, then the claims say so, then one member is told. Absent: the decision.
 
 pub mod claims;
-pub mod edits;
+pub mod manual_edits;
 pub mod fence;
 pub mod membership;
 mod pods;
 mod rebuild;
-pub mod refusals;
+pub mod rejections;
 pub mod restart;
-pub mod set;
+pub mod stateful_set;
 pub mod settings;
 pub mod trust;
 mod uncached;
@@ -26,11 +26,11 @@ use kvfleet_crds::{
     names::{ClusterNames, PORT_PEER},
 };
 
-use self::{claims::mark_formed, pods::make_again};
+use self::{claims::mark_formed, pods::recreate};
 use super::{
-    notes::Notes,
+    reconcile_state::ReconcileState,
     observe::{Claim, Observed, claims::is_formed},
-    plan::{Step, evidence::Founder},
+    plan::{Step, input::MemberRef},
     shard::shard,
     status::write::write,
     validate::Validated,
@@ -40,13 +40,13 @@ use crate::{error::Error, runtime::context::Context};
 /// Carries the step out.
 ///
 /// # Errors
-/// [`Error::Halted`] with `FormationLost`; [`Error::Waits`]; [`Error::Kubernetes`]; [`Error::Member`].
-pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes, step: &Step) -> Result<(), Error> {
+/// [`Error::Halted`] with `FormationLost`; [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
+pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState, step: &Step) -> Result<(), Error> {
     match step {
         Step::Converged | Step::MarkFormed => mark_formed(context, validated, &observed.claims).await,
         Step::Change(change) => {
             mark_formed(context, validated, &observed.claims).await?;
-            membership::execute(validated, observed, &mut notes.refusals, change).await
+            membership::execute(validated, observed, &mut state.rejections, change).await
         }
         Step::Restart(restart) => {
             if observed.formation() == Formation::Formed {
@@ -55,28 +55,28 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             restart::execute(context, observed, restart).await
         }
         // `apply` has the built set, and keeps trouble with the settings apart.
-        Step::Set | Step::Settings => Ok(()),
-        Step::Volumes(act) => {
+        Step::StatefulSet | Step::Settings => Ok(()),
+        Step::Volumes(action) => {
             // First, because a mark changes the version under which a claim is written.
-            Box::pin(volumes::execute(context, observed, &mut notes.volumes, act)).await?;
+            Box::pin(volumes::execute(context, observed, &mut state.infra, action)).await?;
             mark_formed(context, validated, &observed.claims).await
         }
-        Step::Fence { pod, fenced } => restart::fence(observed, pod, Fenced { fenced: *fenced }).await,
+        Step::Fence { pod, fenced } => restart::set_fenced(observed, pod, Fenced { fenced: *fenced }).await,
         Step::Wait(_) => Ok(()),
         Step::Hibernate => {
             // `whenDeleted` is obeyed meanwhile, but no claim may come to say that it was formed.
             let formed: Vec<Claim> = observed.claims.iter().filter(|claim| is_formed(claim)).cloned().collect();
             mark_formed(context, validated, &formed).await
         }
-        Step::Rebuild(act) => Box::pin(rebuild::execute(context, validated, observed, notes, act)).await,
+        Step::Rebuild(action) => Box::pin(rebuild::execute(context, validated, observed, state, action)).await,
         Step::FormationLost(message) => Err(Error::Halted {
             reason: Reason::FORMATION_LOST,
             message: message.clone(),
         }),
-        Step::Renew(members) => {
+        Step::RecreateBlank(members) => {
             for member in &observed.members {
-                if members.iter().any(|known| known.pod == member.pod) {
-                    make_again(
+                if members.iter().any(|renewed| renewed.pod == member.pod) {
+                    recreate(
                         context,
                         &validated.namespace,
                         member,
@@ -87,20 +87,20 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             }
             Ok(())
         }
-        Step::Intend(founders) => {
+        Step::RecordIntent(founders) => {
             let claims = uncached::claims(context, validated).await?;
             if claims.iter().any(is_formed) {
-                return Err(Error::Waits("a volume claim says by now that the group was formed".to_owned()));
+                return Err(Error::Pending("a volume claim says by now that the group was formed".to_owned()));
             }
             let Some(bootstrap) = founders.first() else {
-                return Err(Error::Waits("the cluster has no members".to_owned()));
+                return Err(Error::Pending("the cluster has no members".to_owned()));
             };
             if observed.formation() == Formation::Formed {
-                begin_anew(context, observed, notes).await;
+                report_data_loss(context, observed, state).await;
             }
             // Status first. The object's version goes along: had it changed since it was read, this decision would rest on the past.
-            let status = intention(validated, observed, bootstrap, founders);
-            write(context, &observed.cluster, &mut notes.written, status).await?;
+            let status = intended_status(validated, observed, bootstrap, founders);
+            write(context, &observed.cluster, &mut state.written, status).await?;
             initialize(context, validated, observed, &claims, bootstrap, founders).await
         }
         Step::Initialize { bootstrap, founders } => {
@@ -112,7 +112,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
 
 /// Tells that the data is lost, and forgets what is known of the group that had it: its revisions say nothing of those to come. Told before
 /// anything is written: said twice is better than never.
-async fn begin_anew(context: &Context, observed: &Observed, notes: &mut Notes) {
+async fn report_data_loss(context: &Context, observed: &Observed, state: &mut ReconcileState) {
     let note =
         "every member has come back empty, so the data that was in memory is lost: the group is formed again, and the tenants are put \
                 again, without records"
@@ -120,12 +120,12 @@ async fn begin_anew(context: &Context, observed: &Observed, notes: &mut Notes) {
     let cluster = observed.cluster.as_ref();
     tracing::warn!(namespace = observed.namespace(), cluster = cluster.name_any(), note);
     context.event(cluster, EventType::Warning, "DataLost", "Form", note).await;
-    notes.settings = None;
-    notes.refusals.forget();
+    state.settings = None;
+    state.rejections.reset();
 }
 
 /// The status that names who founds the group.
-pub fn intention(validated: &Validated, observed: &Observed, bootstrap: &Founder, founders: &[Founder]) -> KvClusterStatus {
+pub fn intended_status(validated: &Validated, observed: &Observed, bootstrap: &MemberRef, founders: &[MemberRef]) -> KvClusterStatus {
     let members = founders.iter().map(|founder| MemberStatus {
         pod: founder.pod.clone(),
         id: Some(founder.id.to_string()),
@@ -145,7 +145,7 @@ pub fn intention(validated: &Validated, observed: &Observed, bootstrap: &Founder
         // A group that begins again runs what the one before ran.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         most_pods: shard(&observed.status).and_then(|shard| shard.most_pods),
-        ..ShardStatus::of(observed.shard, Formation::Intended)
+        ..ShardStatus::new(observed.shard, Formation::Intended)
     }];
     status
 }
@@ -155,29 +155,29 @@ async fn initialize(
     validated: &Validated,
     observed: &Observed,
     claims: &[Claim],
-    bootstrap: &Founder,
-    founders: &[Founder],
+    bootstrap: &MemberRef,
+    founders: &[MemberRef],
 ) -> Result<(), Error> {
     let claims: Vec<Claim> = claims
         .iter()
         .filter(|claim| {
             let name = claim.name_any();
-            let mounts = |founder: &Founder| name == ClusterNames::claim_of(&founder.pod);
+            let mounts = |founder: &MemberRef| name == ClusterNames::claim_of(&founder.pod);
             founders.iter().any(mounts)
         })
         .cloned()
         .collect();
     if claims.len() != founders.len() && !validated.spec.storage.is_in_memory() {
-        return Err(Error::Waits("a volume claim of a member is missing".to_owned()));
+        return Err(Error::Pending("a volume claim of a member is missing".to_owned()));
     }
     mark_formed(context, validated, &claims).await?;
     let address = observed
         .members
         .iter()
         .find(|member| member.pod == bootstrap.pod)
-        .and_then(|member| member.seen.as_ref()?.address);
+        .and_then(|member| member.pod_info.as_ref()?.address);
     let (Some(admin), Some(address)) = (&observed.admin, address) else {
-        return Err(Error::Waits(format!("waiting for {}, which forms the group", bootstrap.pod)));
+        return Err(Error::Pending(format!("waiting for {}, which forms the group", bootstrap.pod)));
     };
     let formation = Initialize {
         cluster_id: validated.cluster_id.clone(),

@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberStanding, MemberState, Role};
+use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberInfo, MemberState, Role};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     names::{ANNOTATION_FORMED, LABEL_CLUSTER_ID},
 };
 
 use super::{
-    observe::{Claim, Member, Observed, SeenPod, pod_state::PodState},
+    observe::{Claim, Member, Observed, PodInfo, pod_state::PodState},
     shard::replicas,
 };
 use crate::config::Config;
@@ -65,24 +65,24 @@ pub(super) fn observed(spec: &str) -> Observed {
         size: replicas(&cluster),
         cluster: Arc::new(cluster),
         shard: 0,
-        others: Vec::new(),
+        siblings: Vec::new(),
         status: KvClusterStatus::default(),
         claims: Vec::new(),
-        surroundings: Default::default(),
+        infra: Default::default(),
         members: members.collect(),
-        has_set: false,
-        set: None,
+        has_stateful_set: false,
+        stateful_set: None,
         now: k8s_openapi::jiff::Timestamp::now(),
         admin: None,
-        unread: None,
+        fetch_error: None,
         restarting: None,
     }
 }
 
-pub(super) fn pod(spec_hash: &str) -> SeenPod {
-    SeenPod {
+pub(super) fn pod(spec_hash: &str) -> PodInfo {
+    PodInfo {
         uid: Some("pod".to_owned()),
-        version: Some("1".to_owned()),
+        resource_version: Some("1".to_owned()),
         created: None,
         deleting: false,
         force_deleted: false,
@@ -129,7 +129,7 @@ pub(crate) fn report(ordinal: u64, role: Role) -> MemberReport {
         applied_index: Some(1),
         applied_revision: 1,
         members: (0..3)
-            .map(|ordinal| MemberStanding {
+            .map(|ordinal| MemberInfo {
                 id: ordinal + 1,
                 name: format!("prod-s0-{ordinal}"),
                 peer: String::new(),

@@ -26,7 +26,7 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
 };
 
-use super::{shape::spec_hash, validate::Validated};
+use super::{spec_hash::spec_hash, validate::Validated};
 
 /// Everything that is applied for a cluster.
 #[derive(Clone, Debug, serde::Serialize)]
@@ -71,4 +71,4 @@ pub fn build(validated: &Validated) -> Objects {
 mod tests;
 
 #[cfg(test)]
-mod fit_tests;
+mod platform_tests;

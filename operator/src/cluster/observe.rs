@@ -4,9 +4,9 @@
 //! beside it, by what they are about: [`claims`], [`members`], [`pods`], [`set`]. Absent: writes, and what is to be done.
 
 pub mod claims;
-pub mod claims_to_come;
+pub mod live_claims;
 pub mod clocks;
-mod earlier_id;
+mod previous_id;
 pub mod fenced;
 pub mod fetch;
 pub mod hibernation;
@@ -14,13 +14,13 @@ mod labels;
 pub mod members;
 pub mod missing_nodes;
 pub mod nodes;
-pub mod obstacles;
+pub mod blockers;
 pub mod pod_state;
 pub mod pods;
 pub mod release_0_1;
 pub mod restored;
-pub mod seen_set;
-pub mod set;
+pub mod stateful_set;
+pub mod sizing;
 pub mod volumes;
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
@@ -45,31 +45,31 @@ pub struct Observed {
     /// The shard that was looked at. Claims and members are those of this shard alone.
     pub shard: u32,
     /// The other shards of the cluster, as the same pass saw them.
-    pub others: Vec<Sibling>,
+    pub siblings: Vec<SiblingShard>,
     /// The status as last written, which the cache may not show yet, narrowed to this shard.
     pub status: KvClusterStatus,
     /// The volume claims that its pods mount or would mount, by their names; some may be another owner's.
     pub claims: Vec<Claim>,
-    pub surroundings: Surroundings,
+    pub infra: InfraState,
     /// The members, by ordinal.
     pub members: Vec<Member>,
     /// How many pods there are to be as far as was decided before.
     pub size: u32,
-    pub has_set: bool,
-    pub set: Option<seen_set::SeenSet>,
+    pub has_stateful_set: bool,
+    pub stateful_set: Option<stateful_set::StatefulSetInfo>,
     /// When it was seen. Decisions read no other clock.
     pub now: Timestamp,
     /// The client for the members, once there are certificates.
     pub admin: Option<AdminClient>,
     /// What could not be read of the API server: nothing is decided without it, and status says so.
-    pub unread: Option<Error>,
+    pub fetch_error: Option<Error>,
     /// The pod that was restarted last, while its successor is on its way.
     pub restarting: Option<String>,
 }
 
 /// What was seen of another shard.
 #[derive(Clone)]
-pub struct Sibling {
+pub struct SiblingShard {
     pub shard: u32,
     /// Whether it comes before the observed one, and its rollout is not over.
     pub is_rolling: bool,
@@ -80,13 +80,13 @@ pub struct Sibling {
 impl Observed {
     /// The volume claims of all shards.
     pub fn all_claims(&self) -> Vec<Claim> {
-        let others = self.others.iter().flat_map(|other| &other.claims);
+        let others = self.siblings.iter().flat_map(|other| &other.claims);
         self.claims.iter().chain(others).cloned().collect()
     }
 
     /// The members of all shards.
     pub fn all_members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().chain(self.others.iter().flat_map(|other| &other.members))
+        self.members.iter().chain(self.siblings.iter().flat_map(|other| &other.members))
     }
 
     pub fn key(&self) -> Key {
@@ -111,23 +111,23 @@ impl Observed {
 
 /// What is known of nodes and volumes beyond the pods and claims themselves.
 #[derive(Clone, Debug, Default)]
-pub struct Surroundings {
+pub struct InfraState {
     /// The pods whose node is cordoned.
     pub cordoned: Vec<String>,
     /// The pods that do not answer and whose node is gone, and that node.
-    pub nodeless: BTreeMap<String, String>,
+    pub node_deleted: BTreeMap<String, String>,
     /// The pods that cannot be scheduled because their volume is local to a node that is gone, and that node.
     pub stranded: BTreeMap<String, String>,
     /// The pods that cannot be scheduled because their claim does not exist.
-    pub unclaimed: Vec<String>,
+    pub claim_missing: Vec<String>,
     /// For each claim that has lost its labels, the command that puts them back.
-    pub relabel: Vec<String>,
+    pub relabel_commands: Vec<String>,
     /// Whether leadership was moved off a cordoned node a moment ago.
-    pub handed_over_lately: bool,
+    pub transfer_cooldown: bool,
     /// Whether a resize failed a moment ago.
-    pub resize_backs_off: bool,
+    pub resize_backoff: bool,
     /// Why the API server refused the last one.
-    pub resize_refusal: Option<String>,
+    pub resize_rejection: Option<String>,
 }
 
 /// A member's place, whether or not a pod fills it.
@@ -135,13 +135,13 @@ pub struct Surroundings {
 pub struct Member {
     pub pod: String,
     /// The pod, if there is one.
-    pub seen: Option<SeenPod>,
+    pub pod_info: Option<PodInfo>,
     /// What the member says, if it answers.
     pub report: Option<MemberReport>,
     /// Why there is no report.
-    pub unheard: Option<Unheard>,
+    pub poll_error: Option<PollError>,
     /// Whether the process in this pod was heard a moment ago: one late answer is no news.
-    pub lately: bool,
+    pub responded_recently: bool,
 }
 
 impl Member {
@@ -149,53 +149,53 @@ impl Member {
     pub fn empty(pod: String) -> Self {
         Member {
             pod,
-            seen: None,
+            pod_info: None,
             report: None,
-            unheard: None,
-            lately: false,
+            poll_error: None,
+            responded_recently: false,
         }
     }
 
     /// What is known of the member from itself.
-    pub fn heard(&self) -> Heard<'_> {
-        match (&self.report, &self.unheard) {
-            (Some(report), _) => Heard::Report(report),
-            (None, Some(Unheard::NotAsked(why))) => Heard::NotAsked(why),
-            (None, Some(Unheard::Silent(why))) => Heard::Silent(why),
-            (None, None) => Heard::Silent("it is not there"),
+    pub fn poll_result(&self) -> PollResult<'_> {
+        match (&self.report, &self.poll_error) {
+            (Some(report), _) => PollResult::Report(report),
+            (None, Some(PollError::NotPolled(cause))) => PollResult::NotPolled(cause),
+            (None, Some(PollError::NoResponse(cause))) => PollResult::NoResponse(cause),
+            (None, None) => PollResult::NoResponse("it is not there"),
         }
     }
 
     /// Whether Kubernetes calls its pod ready.
     pub fn is_pod_ready(&self) -> bool {
-        self.seen.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
+        self.pod_info.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
     }
 }
 
 /// Why nothing is known of a member from itself: "it does not answer" and "it could not be asked" are two findings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unheard {
+pub enum PollError {
     /// It was asked and did not answer, or there is nothing that could.
-    Silent(String),
+    NoResponse(String),
     /// The operator has no way to ask it.
-    NotAsked(String),
+    NotPolled(String),
 }
 
 /// What is known of a member from itself.
 #[derive(Clone, Copy, Debug)]
-pub enum Heard<'a> {
+pub enum PollResult<'a> {
     Report(&'a MemberReport),
     /// It was asked and did not answer, or there is nothing that could.
-    Silent(&'a str),
+    NoResponse(&'a str),
     /// The operator has no way to ask it.
-    NotAsked(&'a str),
+    NotPolled(&'a str),
 }
 
 #[derive(Clone, Debug)]
-pub struct SeenPod {
+pub struct PodInfo {
     pub uid: Option<String>,
     /// The version of it that was seen.
-    pub version: Option<String>,
+    pub resource_version: Option<String>,
     /// Since when it has been there.
     pub created: Option<Timestamp>,
     /// Whether it is on its way out.

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kvfleet_crds::cluster::TrustStatus;
 
-use super::{observe::obstacles::Obstacle, plan::Step, validate::Validated};
+use super::{observe::blockers::PodBlocker, plan::Step, validate::Validated};
 use crate::error::Error;
 
 /// How long a cluster that was well may look otherwise before status says so.
-pub const GRACE: Duration = Duration::from_secs(3);
+pub const STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// What came of the steps. By default they have not begun.
 #[derive(Debug, Default)]
 pub struct Outcome {
@@ -19,19 +19,19 @@ pub struct Outcome {
     /// The step that was due.
     pub step: Option<Step>,
     /// What stopped the objects, the formation or the label.
-    pub trouble: Option<Error>,
+    pub error: Option<Error>,
     /// The certificates, as they were found last.
     pub trust: Option<TrustStatus>,
     /// What stopped the settings.
-    pub settings: Option<Error>,
+    pub settings_error: Option<Error>,
     /// While it is paused, the objects that are not as the spec says.
-    pub differs: Vec<String>,
+    pub drifted: Vec<String>,
     /// What keeps pods from running.
-    pub obstacles: Vec<Obstacle>,
+    pub blockers: Vec<PodBlocker>,
     /// The pods whose clock stays wrong.
     pub skewed: Vec<String>,
     /// For how long every pass has met trouble of the kind that is not merely waited for.
-    pub troubled_for: Duration,
+    pub failing_for: Duration,
     /// Whether the group was formed a moment ago.
     pub is_just_formed: bool,
     /// For how long no look has shown a leader and a quorum.
@@ -40,9 +40,9 @@ pub struct Outcome {
 
 impl Outcome {
     /// Nothing was carried out.
-    pub fn stopped(error: Error) -> Self {
+    pub fn failed(error: Error) -> Self {
         Outcome {
-            trouble: Some(error),
+            error: Some(error),
             ..Outcome::default()
         }
     }

@@ -3,8 +3,8 @@
 //! In: a manifest, and a user's client. Out: text. The API server checks and completes the manifest in a dry run, and the real plan then runs
 //! on a played copy of each shard. Absent: writes, and the admin ports: what is known of the members is what status says.
 
-mod copy;
-mod story;
+mod load;
+mod report;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::{
@@ -14,7 +14,7 @@ use kube::{
 use kvfleet_crds::KvCluster;
 use serde_json::{Value, json};
 
-use super::shard::MOST_SHARDS;
+use super::shard::MAX_SHARDS;
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -47,11 +47,11 @@ pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest
         let (live, edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
         super::validate::check_window(&edited.spec, Timestamp::now())?;
         let config = &with_repository(config, live.as_ref());
-        for shard in 0..edited.spec.shards.unsigned_abs().min(MOST_SHARDS) {
-            let mut world = Box::pin(copy::read(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
-            world.cluster = edited.clone().into();
+        for shard in 0..edited.spec.shards.unsigned_abs().min(MAX_SHARDS) {
+            let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
+            sim.cluster = edited.clone().into();
             lines.push(format!("KvCluster {namespace}/{name}, shard {shard}:"));
-            let steps = story::tell(world, config)?;
+            let steps = report::describe_steps(sim, config)?;
             if steps.is_empty() {
                 lines.push("  no step: pods, volumes and members stay as they are".to_owned());
             }
@@ -121,8 +121,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manifest_has_the_booleans_that_kubectl_reads() {
-        let read = documents("a: [yes, Off, True, 'yes']\nsize: 1.5Gi\n---\nb: 3\n").unwrap();
-        assert_eq!(read, [json!({"a": [true, false, true, "yes"], "size": "1.5Gi"}), json!({"b": 3})]);
+    fn booleans_are_parsed_as_kubectl_does() {
+        let parsed = documents("a: [yes, Off, True, 'yes']\nsize: 1.5Gi\n---\nb: 3\n").unwrap();
+        assert_eq!(parsed, [json!({"a": [true, false, true, "yes"], "size": "1.5Gi"}), json!({"b": 3})]);
     }
 }

@@ -81,8 +81,8 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_can_never_run_is_named() {
-        for (fields, named) in [
+    fn unrunnable_value_is_named_in_error() {
+        for (fields, expected) in [
             ("resources: {limits: {memory: 512m}}", Some("resources.limits.memory")),
             ("resources: {limits: {memory: '512'}}", Some("resources.limits.memory")),
             ("resources: {limits: {ephemeral-storage: 100m}}", Some("ephemeral-storage")),
@@ -95,24 +95,24 @@ mod tests {
             ("image: {repository: 'kvnode:1', digest: 'sha256:0'}", None),
         ] {
             let message = check(&with(fields).cluster.spec).err().map(|error| error.to_string());
-            assert_eq!(message.is_some(), named.is_some(), "{fields}");
-            assert!(message.unwrap_or_default().contains(named.unwrap_or_default()), "{fields}");
+            assert_eq!(message.is_some(), expected.is_some(), "{fields}");
+            assert!(message.unwrap_or_default().contains(expected.unwrap_or_default()), "{fields}");
         }
     }
 
     #[test]
-    fn a_stored_value_that_can_never_run_is_not_rolled_out() {
+    fn stored_unrunnable_value_is_not_rolled_out() {
         let good = template::record(&validate(&with("resources: {limits: {memory: 1Gi}}"), &config()).unwrap());
         let mut observed = with("resources: {limits: {memory: 512m}}");
-        let wanted = |observed: &Observed| or_last_good(validate(observed, &config()).unwrap(), observed);
-        assert!(matches!(wanted(&observed), Err(Error::InvalidSpec { .. })));
+        let validated = |observed: &Observed| or_last_good(validate(observed, &config()).unwrap(), observed);
+        assert!(matches!(validated(&observed), Err(Error::InvalidSpec { .. })));
         observed.status.shards = vec![ShardStatus {
             rollout: Some(Rollout {
                 last_good: Some(good.clone()),
                 ..Rollout::default()
             }),
-            ..ShardStatus::of(0, Formation::Formed)
+            ..ShardStatus::new(0, Formation::Formed)
         }];
-        assert_eq!(template::record(&wanted(&observed).unwrap()), good);
+        assert_eq!(template::record(&validated(&observed).unwrap()), good);
     }
 }

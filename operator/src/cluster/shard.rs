@@ -6,9 +6,9 @@ use kvfleet_crds::{
 };
 
 /// No cluster has more shards than this, whatever its status or its claims are edited to say.
-pub const MOST_SHARDS: u32 = 16;
+pub const MAX_SHARDS: u32 = 16;
 /// No shard has more pods than this, whatever it was scaled from.
-pub const MOST_PODS: u32 = 7;
+pub const MAX_PODS: u32 = 7;
 
 /// The shard's entry in the status that a look at one shard works with, which lists no other.
 pub fn shard(status: &KvClusterStatus) -> Option<&ShardStatus> {
@@ -28,7 +28,7 @@ pub fn narrow(mut status: KvClusterStatus, index: u32) -> KvClusterStatus {
         // A new shard runs what the cluster runs, not what a newer operator comes with.
         status.shards.push(ShardStatus {
             image,
-            ..ShardStatus::of(index, Formation::Pending)
+            ..ShardStatus::new(index, Formation::Pending)
         });
     }
     if let Some(own) = status.shards.first_mut().filter(|own| index > 0 || !own.conditions.is_empty()) {
@@ -43,8 +43,8 @@ pub fn widen(mut whole: KvClusterStatus, mut narrowed: KvClusterStatus) -> KvClu
     let index = shard(&narrowed).map_or(0, |own| own.index);
     let mut shards = std::mem::take(&mut whole.shards);
     if let Some(mut own) = narrowed.shards.pop() {
-        if let Some(at) = shards.iter().position(|shard| shard.index == index) {
-            let before = shards.remove(at);
+        if let Some(position) = shards.iter().position(|shard| shard.index == index) {
+            let before = shards.remove(position);
             (own.conditions, own.tenants) = (before.conditions, before.tenants);
         }
         shards.push(own);

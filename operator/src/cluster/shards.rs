@@ -1,6 +1,6 @@
 //! One pass over all shards of a cluster.
 //!
-//! In: a KvCluster. Out: a [`Look`] at each shard, and one status. The steps work on one shard as if it were the only one; what belongs to the
+//! In: a KvCluster. Out: a [`ShardResult`] at each shard, and one status. The steps work on one shard as if it were the only one; what belongs to the
 //! whole cluster is done with the first. Absent: where tenants go (`tenant::route`).
 
 mod count;
@@ -13,21 +13,21 @@ use kube::Api;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::Formation,
-    conditions::{ConditionType, holds},
+    conditions::{ConditionType, is_true},
 };
 
 use super::{
     apply::apply,
-    notes::Notes,
+    reconcile_state::ReconcileState,
     objects::build,
-    observe::{Observed, Sibling, claims, fetch::fetch},
+    observe::{Observed, SiblingShard, claims, fetch::fetch},
     outcome::Outcome,
     plan::rollout::is_rolling,
     runnable::or_last_good,
     status::{
-        merge::{Part, merge},
-        news, report,
-        write::{Written, current, version, write_whole},
+        merge::{ShardPart, merge},
+        events, report,
+        write::{WrittenStatus, current, version, write_merged},
     },
     validate::validate,
 };
@@ -40,13 +40,13 @@ use crate::{
 #[derive(Default)]
 pub struct Shards {
     /// Lent to the notes of the shard that is worked on.
-    written: Option<Written>,
+    written: Option<WrittenStatus>,
     /// By shard.
-    pub notes: Vec<Notes>,
+    pub states: Vec<ReconcileState>,
 }
 
 /// What was seen of one shard, and what came of it.
-pub struct Look {
+pub struct ShardResult {
     pub observed: Observed,
     pub outcome: Outcome,
     /// Narrowed to the shard.
@@ -76,80 +76,80 @@ impl Shards {
     ///
     /// # Errors
     /// [`Error::Kubernetes`] when the status cannot be written. What stops a shard is in its outcome, and stops no other.
-    pub async fn pass(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<Look>, Error> {
+    pub async fn reconcile(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
         let before = self.status(cluster);
         let count = count::running(cluster, &before, &context.caches.claims(&key(&**cluster)));
-        let seen = self.fetch(context, cluster, count).await;
-        let (mut looks, mut parts) = (Vec::new(), Vec::new());
+        let shards = self.fetch(context, cluster, count).await;
+        let (mut results, mut parts) = (Vec::new(), Vec::new());
         let mut rolling = None;
-        for (mut observed, notes) in seen.into_iter().zip(&mut self.notes) {
-            notes.written.clone_from(&self.written);
-            for other in &mut observed.others {
+        for (mut observed, state) in shards.into_iter().zip(&mut self.states) {
+            state.written.clone_from(&self.written);
+            for other in &mut observed.siblings {
                 other.is_rolling = rolling == Some(other.shard);
             }
             let validated = validate(&observed, &context.config).and_then(|validated| or_last_good(validated, &observed));
-            let wanted = validated.map(|validated| (build(&validated), validated));
-            let hash = wanted.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
-            let mut outcome = Box::pin(apply(context, &mut observed, wanted, notes)).await;
+            let built = validated.map(|validated| (build(&validated), validated));
+            let hash = built.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
+            let mut outcome = Box::pin(apply(context, &mut observed, built, state)).await;
             if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
                 rolling.get_or_insert(observed.shard);
             }
-            outcome.trouble = outcome
-                .trouble
+            outcome.error = outcome
+                .error
                 .take()
                 .or_else(|| count::mismatch(&observed, outcome.step.as_ref(), count));
-            let status = report(context, &mut observed, &mut outcome, notes).await;
-            self.written = notes.written.take();
-            let is_available = holds(&status.conditions, ConditionType::AVAILABLE, cluster.metadata.generation);
-            notes.is_added = !is_available && (notes.is_added || is_added(&observed));
-            parts.push(Part {
+            let status = report(context, &mut observed, &mut outcome, state).await;
+            self.written = state.written.take();
+            let is_available = is_true(&status.conditions, ConditionType::AVAILABLE, cluster.metadata.generation);
+            state.is_added = !is_available && (state.is_added || is_added(&observed));
+            parts.push(ShardPart {
                 status: status.clone(),
-                is_added: notes.is_added,
+                is_added: state.is_added,
             });
-            looks.push(Look { observed, outcome, status });
+            results.push(ShardResult { observed, outcome, status });
         }
         let status = merge(&parts, &before, cluster.spec.replicas, &Time(Timestamp::now()));
         if status != self.status(cluster) {
-            write_whole(context, cluster, &mut self.written, status.clone()).await?;
+            write_merged(context, cluster, &mut self.written, status.clone()).await?;
         }
-        news::tell(context, cluster, &before, &status).await;
-        Ok(looks)
+        events::publish(context, cluster, &before, &status).await;
+        Ok(results)
     }
 
     /// All shards at a time: members that do not answer cost their time-out once.
     async fn fetch(&mut self, context: &Context, cluster: &Arc<KvCluster>, count: u32) -> Vec<Observed> {
         // A vector would make room for four, in each of hundreds of clusters that have one.
-        self.notes.reserve_exact((count as usize).saturating_sub(self.notes.len()));
-        self.notes.resize_with(count as usize, Notes::default);
+        self.states.reserve_exact((count as usize).saturating_sub(self.states.len()));
+        self.states.resize_with(count as usize, ReconcileState::default);
         let mut fetches = Vec::new();
-        for (shard, notes) in (0..).zip(&mut self.notes) {
-            notes.shard = shard;
-            notes.written.clone_from(&self.written);
-            fetches.push(fetch(context, cluster, notes));
+        for (shard, state) in (0..).zip(&mut self.states) {
+            state.shard = shard;
+            state.written.clone_from(&self.written);
+            fetches.push(fetch(context, cluster, state));
         }
-        let mut seen = join_all(fetches).await;
-        introduce(&mut seen);
-        seen
+        let mut shards = join_all(fetches).await;
+        link_siblings(&mut shards);
+        shards
     }
 }
 
 /// Tells each shard of the others, and of the cluster's identity, which the first one decides.
-fn introduce(seen: &mut [Observed]) {
-    let [first, _, ..] = &*seen else { return };
+fn link_siblings(shards: &mut [Observed]) {
+    let [first, _, ..] = &*shards else { return };
     let id = claims::cluster_id(first).ok();
-    let sibling = |observed: &Observed| Sibling {
+    let sibling = |observed: &Observed| SiblingShard {
         shard: observed.shard,
         is_rolling: false,
         members: observed.members.clone(),
         claims: observed.claims.clone(),
     };
-    let all: Vec<Sibling> = seen.iter().map(sibling).collect();
-    for observed in seen {
-        observed.others = all.iter().filter(|other| other.shard != observed.shard).cloned().collect();
+    let all: Vec<SiblingShard> = shards.iter().map(sibling).collect();
+    for observed in shards {
+        observed.siblings = all.iter().filter(|other| other.shard != observed.shard).cloned().collect();
         if observed.shard > 0 && observed.status.cluster_id.is_none() {
             observed.status.cluster_id.clone_from(&id);
             if id.is_none() {
-                observed.unread = Some(Error::Waits(
+                observed.fetch_error = Some(Error::Pending(
                     "waiting for shard 0, whose volumes say which cluster this is".to_owned(),
                 ));
             }

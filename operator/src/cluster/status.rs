@@ -7,7 +7,7 @@ mod conditions;
 mod maintenance;
 mod members;
 pub mod merge;
-pub mod news;
+pub mod events;
 mod rebuild;
 mod role_label;
 mod volumes;
@@ -19,16 +19,16 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::{
     KvClusterStatus,
     cluster::{Formation, ShardStatus},
-    conditions::{ConditionType, holds, transition},
+    conditions::{ConditionType, is_true, transition},
 };
 
-use self::conditions::Findings;
+use self::conditions::ConditionInputs;
 use super::{
-    notes::Notes,
+    reconcile_state::ReconcileState,
     observe::{
-        Heard, Observed,
-        members::{all_silent, named, primary, version},
-        obstacles,
+        PollResult, Observed,
+        members::{none_responded, membership, primary, version},
+        blockers,
         pods::running_image,
         volumes::Volumes,
     },
@@ -40,9 +40,9 @@ use super::{
 use crate::runtime::context::Context;
 
 /// How often figures of use may move.
-const USAGE: Duration = Duration::from_secs(30);
+const USAGE_UPDATE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long the pods of a new group may take to become ready.
-const FIRST_PROBES: Duration = Duration::from_secs(10);
+const FIRST_READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Time) -> KvClusterStatus {
     let cluster = observed.cluster.as_ref();
@@ -56,21 +56,21 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     };
     let leader = primary(observed);
     // An election takes a second, and no new leader is known while the operator cannot ask: the last one is no news yet.
-    let unasked = || all_silent(observed) && observed.members.iter().any(|member| matches!(member.heard(), Heard::NotAsked(_)));
+    let not_polled = || none_responded(observed) && observed.members.iter().any(|member| matches!(member.poll_result(), PollResult::NotPolled(_)));
     let last = old_shard.and_then(|shard| shard.primary.clone());
     let last = last.filter(|last| {
-        let is_there = observed.members.iter().any(|member| member.pod == *last && member.seen.is_some());
-        is_there && (conditions::is_held(previous, outcome) || unasked())
+        let has_pod = observed.members.iter().any(|member| member.pod == *last && member.pod_info.is_some());
+        has_pod && (conditions::is_in_grace_period(previous, outcome) || not_polled())
     });
     let storage_bytes = outcome.validated.as_ref().map(|validated| validated.storage_bytes);
     let (level, supported_level) = members::levels(observed, old_shard);
     let members = members::members(observed, old_shard, storage_bytes, usage_due);
-    let findings = Findings::new(observed, outcome, formation, &members);
-    let pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+    let inputs = ConditionInputs::new(observed, outcome, formation, &members);
+    let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let count = |count: usize| i32::try_from(count).ok();
     KvClusterStatus {
         observed_generation: cluster.metadata.generation,
-        conditions: transition(&previous.conditions, findings.observations(), cluster.metadata.generation, now),
+        conditions: transition(&previous.conditions, inputs.observations(), cluster.metadata.generation, now),
         cluster_id: match &outcome.validated {
             Some(validated) => Some(validated.cluster_id.clone()),
             None => previous.cluster_id.clone(),
@@ -80,7 +80,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         // Of all shards: `merge` counts them.
         ready_members: previous.ready_members.clone(),
         selector: Some(names.selector_text()),
-        version: version(observed).or_else(|| previous.version.clone().filter(|_| all_silent(observed))),
+        version: version(observed).or_else(|| previous.version.clone().filter(|_| none_responded(observed))),
         endpoint: Some(names.endpoint(&observed.namespace())),
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
@@ -114,39 +114,39 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
 }
 
 /// Moves the primary's label, and gives the status of this shard.
-pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Outcome, notes: &mut Notes) -> KvClusterStatus {
+pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Outcome, state: &mut ReconcileState) -> KvClusterStatus {
     // The formation may have been written down on the way.
-    observed.status = notes.status(&observed.cluster);
-    let labelled = role_label::follow(context, observed).await;
-    outcome.trouble = outcome.trouble.take().or(labelled.err());
+    observed.status = state.status(&observed.cluster);
+    let labelled = role_label::update(context, observed).await;
+    outcome.error = outcome.error.take().or(labelled.err());
     if outcome.step == Some(Step::MarkFormed) {
-        notes.formed = Some(Instant::now());
+        state.formed_at = Some(Instant::now());
     }
-    outcome.is_just_formed = notes.formed.is_some_and(|at| at.elapsed() < FIRST_PROBES);
-    outcome.troubled_for = notes.note_trouble(outcome);
-    outcome.skewed = notes
+    outcome.is_just_formed = state.formed_at.is_some_and(|time| time.elapsed() < FIRST_READY_TIMEOUT);
+    outcome.failing_for = state.track_errors(outcome);
+    outcome.skewed = state
         .clocks
-        .note(named(observed).unwrap_or_default(), &observed.status, Instant::now());
-    let wanted = outcome.validated.as_ref().map_or(observed.size, |validated| validated.members);
-    outcome.obstacles = obstacles::look(context, observed, wanted, &mut notes.watched).await;
+        .update(membership(observed).unwrap_or_default(), &observed.status, Instant::now());
+    let desired = outcome.validated.as_ref().map_or(observed.size, |validated| validated.members);
+    outcome.blockers = blockers::find(context, observed, desired, &mut state.blockers).await;
 
-    settle(observed, outcome, notes)
+    compose_with_grace(observed, outcome, state)
 }
 
 /// The status, with what was available a moment ago as it was.
-fn settle(observed: &Observed, outcome: &mut Outcome, notes: &mut Notes) -> KvClusterStatus {
-    let is_due = notes.usage_written.is_none_or(|at| at.elapsed() >= USAGE);
+fn compose_with_grace(observed: &Observed, outcome: &mut Outcome, state: &mut ReconcileState) -> KvClusterStatus {
+    let is_due = state.usage_written.is_none_or(|time| time.elapsed() >= USAGE_UPDATE_INTERVAL);
     let now = Time(Timestamp::now());
     outcome.unavailable_for = Duration::MAX;
     let mut status = compose(observed, outcome, is_due, &now);
-    if holds(&status.conditions, ConditionType::AVAILABLE, observed.cluster.metadata.generation) {
-        notes.unavailable = None;
+    if is_true(&status.conditions, ConditionType::AVAILABLE, observed.cluster.metadata.generation) {
+        state.unavailable_since = None;
     } else {
-        outcome.unavailable_for = notes.unavailable.get_or_insert_with(Instant::now).elapsed();
+        outcome.unavailable_for = state.unavailable_since.get_or_insert_with(Instant::now).elapsed();
         status = compose(observed, outcome, is_due, &now);
     }
     if is_due && status.shards != observed.status.shards {
-        notes.usage_written = Some(Instant::now());
+        state.usage_written = Some(Instant::now());
     }
     status
 }

@@ -12,7 +12,7 @@ use super::observe::{
 };
 use crate::error::Error;
 
-const STEPS: &str = "set spec.maintenance.hibernated to true, wait until Progressing has the reason Hibernated, then set it to false";
+const STOP_INSTRUCTIONS: &str = "set spec.maintenance.hibernated to true, wait until Progressing has the reason Hibernated, then set it to false";
 
 /// The parts of a spec that are not carried out.
 #[derive(Clone, Debug, Default)]
@@ -23,9 +23,9 @@ pub struct HeldBack {
 }
 
 /// The image to run in place of `wanted`, if any. The restart of a single member stops all members, so it needs no hibernation.
-pub fn kept_image(observed: &Observed, wanted: &str) -> Option<String> {
+pub fn kept_image(observed: &Observed, desired: &str) -> Option<String> {
     let in_use = release_0_1::image_in_use(observed)?;
-    (observed.members.len() > 1 && !release_0_1::is_image(observed, wanted)).then(|| in_use.to_owned())
+    (observed.members.len() > 1 && !release_0_1::is_image(observed, desired)).then(|| in_use.to_owned())
 }
 
 /// Resets the fields that 0.1.0 refuses or ignores, and returns their names.
@@ -77,18 +77,18 @@ pub fn check(observed: &Observed, HeldBack { image, fields }: &HeldBack, running
     let message = if !migrated.is_empty() {
         format!(
             "the data of {migrated} is migrated to a newer version, which cannot talk to the members that run kvnode 0.1.0. No member is \
-             restarted. To upgrade them all, name the newer image in spec.image, {STEPS}"
+             restarted. To upgrade them all, name the newer image in spec.image, {STOP_INSTRUCTIONS}"
         )
     } else if let Some(image) = image {
         format!(
             "the image {image} is not rolled out: the members run kvnode 0.1.0 ({running}), which cannot talk to newer versions, so all \
-             must stop first. To upgrade, {STEPS}. The members then migrate their data, and cannot go back. To stay on 0.1.0, set \
+             must stop first. To upgrade, {STOP_INSTRUCTIONS}. The members then migrate their data, and cannot go back. To stay on 0.1.0, set \
              spec.image back. If the image is only a copy of 0.1.0, annotate the KvCluster with {ANNOTATION_COPY}={image}"
         )
     } else if !fields.is_empty() && release_0_1::is_image(observed, running) {
         format!(
             "the members run kvnode 0.1.0, which cannot obey {}: leave that out, or upgrade them. To upgrade, name a newer image in \
-             spec.image, {STEPS}",
+             spec.image, {STOP_INSTRUCTIONS}",
             fields.join(", ")
         )
     } else {

@@ -12,13 +12,13 @@ use kvfleet_crds::{
     KvCluster, KvClusterSpec,
     cluster::{FromNamespaces, WhenDeleted},
     names::ClusterNames,
-    spelling,
+    variant_name,
 };
 use kvfleet_units::{duration, quantity};
 
-use super::observe::{Observed, claims::cluster_id, pods::running_image, set::size, volumes::Volumes};
+use super::observe::{Observed, claims::cluster_id, pods::running_image, sizing::size, volumes::Volumes};
 use super::{
-    spelling::keep_in_use,
+    notation::keep_in_use,
     stop_all::{self, HeldBack},
     window::Window,
 };
@@ -87,7 +87,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     let limits = &spec.limits;
     let mut settings = Settings {
         generation: u64::try_from(generation).unwrap_or_default(),
-        log_level: spelling(&spec.logging.level),
+        log_level: variant_name(&spec.logging.level),
         sweep_interval_ms: milliseconds("expiry.sweepInterval", spec.expiry.sweep_interval.as_str())?,
         scan_items: limits.scan_items,
         scan_bytes: bytes("limits.scanBytes", limits.scan_bytes.as_str())?,
@@ -133,27 +133,27 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
 /// A cluster that names no tag keeps the image that runs, if it is of the wanted repository: a newer operator restarts no member, and a tag
 /// that never came up is forgotten with the field that named it.
 fn image(observed: &Observed, config: &Config) -> (String, String) {
-    let wanted = &observed.cluster.spec.image;
-    let policy = wanted
+    let requested = &observed.cluster.spec.image;
+    let policy = requested
         .pull_policy
         .as_ref()
-        .map_or_else(|| config.node_image_pull_policy.clone(), spelling);
-    let known = running_image(observed).or_else(|| super::observe::restored::image(observed));
-    let kept = known.filter(|image| {
-        !wanted.names_version()
-            && wanted
+        .map_or_else(|| config.node_image_pull_policy.clone(), variant_name);
+    let running = running_image(observed).or_else(|| super::observe::restored::image(observed));
+    let kept = running.filter(|image| {
+        !requested.has_version()
+            && requested
                 .repository
                 .as_ref()
                 .is_none_or(|repository| split_image(image).0 == repository)
     });
-    (kept.unwrap_or_else(|| offered_image(&observed.cluster, config)), policy)
+    (kept.unwrap_or_else(|| default_image(&observed.cluster, config)), policy)
 }
 
 /// The image of a new cluster like this one: what it names, and for the rest what this operator comes with.
-pub fn offered_image(cluster: &KvCluster, config: &Config) -> String {
-    let wanted = &cluster.spec.image;
-    let repository = wanted.repository.as_ref().unwrap_or(&config.node_image_repository);
-    match (&wanted.tag, &wanted.digest) {
+pub fn default_image(cluster: &KvCluster, config: &Config) -> String {
+    let requested = &cluster.spec.image;
+    let repository = requested.repository.as_ref().unwrap_or(&config.node_image_repository);
+    match (&requested.tag, &requested.digest) {
         (Some(tag), Some(digest)) => format!("{repository}:{tag}@{digest}"),
         (None, Some(digest)) => format!("{repository}@{digest}"),
         (Some(tag), None) => format!("{repository}:{tag}"),

@@ -20,7 +20,7 @@ use kvfleet_crds::{
 use crate::error::Error;
 
 /// The schema's limit, which bounds the search for the last opening.
-const LONGEST_SECONDS: i64 = 168 * 3_600;
+const MAX_DURATION_SECONDS: i64 = 168 * 3_600;
 /// Bounds the search for the next opening. The rarest date, 29 February on one day of the week, recurs within 40 years.
 const SEARCH_DAYS: usize = 41 * 366;
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
@@ -70,15 +70,15 @@ impl Window {
             // Sunday is 0 and 7.
             weekdays: week | (week >> 7),
             either_day: !days.starts_with('*') && !weekdays.starts_with('*'),
-            seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX).min(LONGEST_SECONDS),
+            seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX).min(MAX_DURATION_SECONDS),
             zone: zone.ok_or_else(|| invalid("maintenance.window.timeZone", unknown()))?,
         })
     }
 
     pub fn is_open(&self, now: Timestamp) -> bool {
         let minutes = (now.as_second() - self.seconds) / 60 + 1..=now.as_second() / 60;
-        let mut moments = minutes.filter_map(|minute| Timestamp::from_second(minute * 60).ok());
-        moments.any(|moment| self.opens_at(self.zone.to_datetime(moment)))
+        let mut times = minutes.filter_map(|minute| Timestamp::from_second(minute * 60).ok());
+        times.any(|time| self.opens_at(self.zone.to_datetime(time)))
     }
 
     /// The first opening after `now`. `None` if the schedule names only dates that do not exist, or times that daylight saving skips.
@@ -162,7 +162,7 @@ mod tests {
 
     /// 3 January 2026 is a Saturday.
     #[test]
-    fn it_is_open_from_each_moment_of_the_schedule_for_its_duration() {
+    fn window_is_open_for_its_duration_after_each_scheduled_time() {
         for (schedule, zone, at, open) in [
             ("0 23 * * SAT", "UTC", "01-03T22:59:59", false),
             ("0 23 * * SAT", "UTC", "01-03T23:00:00", true),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_its_field() {
+    fn parse_error_names_its_field() {
         for schedule in [
             "60 * * * *",
             "* * 0 * *",
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_that_never_opens_is_an_invalid_spec() {
+    fn window_that_never_opens_is_invalid() {
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
         for (schedule, zone) in [
             ("0 0 31 2 *", "UTC"),

@@ -27,9 +27,9 @@ use super::{
 use crate::error::Error;
 
 /// How long the operator's certificate is taken from memory while its Secret is not watched.
-const RECHECK: Duration = Duration::from_secs(10);
+const UNWATCHED_TTL: Duration = Duration::from_secs(10);
 /// The same after it could not be read or used: that many reconciliations and Tenants wait for it costs one request a second.
-const RECHECK_FAILED: Duration = Duration::from_secs(1);
+const ERROR_TTL: Duration = Duration::from_secs(1);
 
 /// A member's pod, its admin port, and whether the pod is ready.
 pub type MemberPort = (String, SocketAddr, bool);
@@ -38,29 +38,29 @@ pub struct AdminClients {
     client: Client,
     guard: LeaseGuard,
     secrets: Arc<SecretChanges>,
-    cached: Locked<HashMap<Key, CachedAdmin>>,
+    cached: Locked<HashMap<Key, CachedClient>>,
 }
 
 /// One for each KvCluster.
-struct CachedAdmin {
+struct CachedClient {
     /// The KvCluster's uid: one of the same name made later has other certificates.
-    cluster: Option<String>,
+    cluster_uid: Option<String>,
     version: Option<String>,
-    checked: Instant,
+    checked_at: Instant,
     /// The last one that could be made. A Secret that cannot be read now says nothing against it.
     client: Option<AdminClient>,
     /// Why the last look gave no client.
-    trouble: Option<String>,
+    last_error: Option<String>,
 }
 
-impl CachedAdmin {
+impl CachedClient {
     fn is_fresh(&self, secrets: &SecretChanges, cluster: &Key) -> bool {
-        secrets.is_current(cluster, self.checked, RECHECK) && (self.trouble.is_none() || self.checked.elapsed() < RECHECK_FAILED)
+        secrets.is_current(cluster, self.checked_at, UNWATCHED_TTL) && (self.last_error.is_none() || self.checked_at.elapsed() < ERROR_TTL)
     }
 
-    fn answer(&self) -> Result<AdminClient, Error> {
-        let why = || self.trouble.clone().unwrap_or_else(|| "there is no certificate yet".to_owned());
-        self.client.clone().ok_or_else(|| Error::Waits(why()))
+    fn result(&self) -> Result<AdminClient, Error> {
+        let reason = || self.last_error.clone().unwrap_or_else(|| "there is no certificate yet".to_owned());
+        self.client.clone().ok_or_else(|| Error::Pending(reason()))
     }
 }
 
@@ -75,80 +75,80 @@ impl AdminClients {
     }
 
     /// Forgets the certificate of a cluster, after a new one was made or the old one was not believed.
-    pub fn forget(&self, cluster: &Key) {
+    pub fn invalidate(&self, cluster: &Key) {
         self.cached.lock().remove(cluster);
     }
 
     /// Forgets those of clusters that `is_there` denies.
-    pub fn retain(&self, is_there: impl Fn(&Key) -> bool) {
-        self.cached.lock().retain(|cluster, _| is_there(cluster));
+    pub fn retain(&self, exists: impl Fn(&Key) -> bool) {
+        self.cached.lock().retain(|cluster, _| exists(cluster));
     }
 
     /// Why the operator's certificate of a cluster could not be read or used when it was last looked at.
-    pub fn trouble(&self, cluster: &Key) -> Option<String> {
-        self.cached.lock().get(cluster).and_then(|cached| cached.trouble.clone())
+    pub fn last_error(&self, cluster: &Key) -> Option<String> {
+        self.cached.lock().get(cluster).and_then(|cached| cached.last_error.clone())
     }
 
     /// The client for a cluster's members: one that believes only them. A certificate that cannot be read or used now leaves the last good
     /// client in place.
     ///
     /// # Errors
-    /// [`Error::Waits`] while there is no certificate that can be used, with the reason.
-    pub async fn of(&self, cluster: &KvCluster) -> Result<AdminClient, Error> {
+    /// [`Error::Pending`] while there is no certificate that can be used, with the reason.
+    pub async fn get(&self, cluster: &KvCluster) -> Result<AdminClient, Error> {
         let (key, cluster) = (key(cluster), cluster.uid());
         if let Some(cached) = self.cached.lock().get(&key)
-            && cached.cluster == cluster
+            && cached.cluster_uid == cluster
             && cached.is_fresh(&self.secrets, &key)
         {
-            return cached.answer();
+            return cached.result();
         }
-        let begun = Instant::now();
-        let read = self.certificate(&key).await;
-        let mut admins = self.cached.lock();
-        let cached = admins.entry(key.clone()).or_insert_with(|| CachedAdmin {
-            cluster: cluster.clone(),
+        let start = Instant::now();
+        let read = self.read_secret(&key).await;
+        let mut clients = self.cached.lock();
+        let cached = clients.entry(key.clone()).or_insert_with(|| CachedClient {
+            cluster_uid: cluster.clone(),
             version: None,
-            checked: Instant::now(),
+            checked_at: Instant::now(),
             client: None,
-            trouble: None,
+            last_error: None,
         });
-        if cached.cluster != cluster {
-            (cached.client, cached.version, cached.cluster) = (None, None, cluster);
+        if cached.cluster_uid != cluster {
+            (cached.client, cached.version, cached.cluster_uid) = (None, None, cluster);
         }
         // A change while the Secret was read must count; a read that timed out must not be repeated at once.
-        cached.checked = if read.is_ok() { begun } else { Instant::now() };
-        let made = read.and_then(|secret| {
-            let known = cached.client.clone().filter(|_| cached.version == secret.resource_version());
-            let fenced = |client: AdminClient| client.fenced(Epoch::new(self.guard.clone()));
-            let client = known.map_or_else(|| admin_from(&secret).map(fenced), Ok)?;
+        cached.checked_at = if read.is_ok() { start } else { Instant::now() };
+        let built = read.and_then(|secret| {
+            let unchanged = cached.client.clone().filter(|_| cached.version == secret.resource_version());
+            let fenced = |client: AdminClient| client.with_fence(Epoch::new(self.guard.clone()));
+            let client = unchanged.map_or_else(|| client_from_secret(&secret).map(fenced), Ok)?;
             Ok((client, secret.resource_version()))
         });
-        match made {
-            Ok((client, version)) => (cached.client, cached.version, cached.trouble) = (Some(client), version, None),
+        match built {
+            Ok((client, version)) => (cached.client, cached.version, cached.last_error) = (Some(client), version, None),
             Err(error) => {
                 let error = crate::error::chain(&error);
-                if cached.trouble.as_ref() != Some(&error) {
+                if cached.last_error.as_ref() != Some(&error) {
                     let (namespace, cluster) = key;
                     tracing::info!(namespace, cluster, error, "the operator's certificate cannot be used");
                 }
-                cached.trouble = Some(error);
+                cached.last_error = Some(error);
             }
         }
-        cached.answer()
+        cached.result()
     }
 
-    async fn certificate(&self, (namespace, cluster): &Key) -> Result<Secret, Error> {
+    async fn read_secret(&self, (namespace, cluster): &Key) -> Result<Secret, Error> {
         let name = ClusterNames::new(cluster).operator_tls_secret();
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
         secrets
             .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?
-            .ok_or_else(|| Error::Waits(format!("the Secret {name} is not there yet")))
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} is not there yet")))
     }
 }
 
-fn admin_from(secret: &Secret) -> Result<AdminClient, Error> {
+fn client_from_secret(secret: &Secret) -> Result<AdminClient, Error> {
     let name = secret.name_any();
     let entry = |key: &str| {
         secret
@@ -156,12 +156,12 @@ fn admin_from(secret: &Secret) -> Result<AdminClient, Error> {
             .as_ref()
             .and_then(|data| data.get(key))
             .map(|bytes| bytes.0.clone())
-            .ok_or_else(|| Error::Waits(format!("the Secret {name} has no {key} yet")))
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} has no {key} yet")))
     };
     let cluster_id = secret
         .labels()
         .get(LABEL_CLUSTER_ID)
-        .ok_or_else(|| Error::Waits(format!("the Secret {name} has no label {LABEL_CLUSTER_ID} yet")))?;
+        .ok_or_else(|| Error::Pending(format!("the Secret {name} has no label {LABEL_CLUSTER_ID} yet")))?;
     let material = AdminTls {
         ca_pem: entry("ca.crt")?,
         cert_pem: entry("tls.crt")?,

@@ -27,13 +27,13 @@ pub fn controller(object: &ObjectMeta) -> Option<&OwnerReference> {
 
 /// Whether `live` has no controller and carries the labels that identify a KvCluster among `wanted`. Always false if `wanted` names no
 /// KvCluster instance, as for a Tenant's Secret.
-pub fn is_orphan_of(live: &ObjectMeta, wanted: &Labels) -> bool {
-    let has = |key: &str| wanted.get(key) == live.labels.as_ref().and_then(|labels| labels.get(key));
+pub fn is_orphan_of(live: &ObjectMeta, desired: &Labels) -> bool {
+    let label_matches = |key: &str| desired.get(key) == live.labels.as_ref().and_then(|labels| labels.get(key));
     controller(live).is_none()
-        && wanted.contains_key(LABEL_INSTANCE)
+        && desired.contains_key(LABEL_INSTANCE)
         && [LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, LABEL_CLUSTER_ID]
             .into_iter()
-            .all(has)
+            .all(label_matches)
 }
 
 /// Makes `owner` the controller of `live`, which was read from the API server. The caller has decided that it may.
@@ -59,7 +59,7 @@ where
 /// delete an object that it has just orphaned.
 ///
 /// # Errors
-/// [`Error::Waits`] if the owner is gone or being deleted; [`Error::Kubernetes`].
+/// [`Error::Pending`] if the owner is gone or being deleted; [`Error::Kubernetes`].
 pub async fn confirm_owner(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<(), Error> {
     let (client, OwnerReference { kind, name, uid, .. }) = (context.client.clone(), owner);
     let live = if *kind == Tenant::kind(&()) {
@@ -71,7 +71,7 @@ pub async fn confirm_owner(context: &Context, namespace: &str, owner: &OwnerRefe
     };
     match live.map_err(Error::kubernetes(format!("read {kind} {namespace}/{name}")))? {
         Some(live) if live.uid.as_ref() == Some(uid) && live.deletion_timestamp.is_none() => Ok(()),
-        _ => Err(Error::Waits(format!("the {kind} {name} is being deleted"))),
+        _ => Err(Error::Pending(format!("the {kind} {name} is being deleted"))),
     }
 }
 
@@ -93,14 +93,14 @@ fn patch(live: &ObjectMeta, owner: &OwnerReference, api_version: &str) -> Value 
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_crds::names::{ClusterNames, labelled};
+    use kvfleet_crds::names::{ClusterNames, with_label};
 
     use super::*;
     use crate::runtime::tests::context;
 
     #[test]
-    fn only_an_object_with_this_clusters_labels_and_no_controller_is_an_orphan() {
-        let labels = |cluster: &str, id: &str| labelled(ClusterNames::new(cluster).labels(), LABEL_CLUSTER_ID, id);
+    fn orphan_has_cluster_labels_and_no_controller() {
+        let labels = |cluster: &str, id: &str| with_label(ClusterNames::new(cluster).labels(), LABEL_CLUSTER_ID, id);
         let object = |labels: &Labels, owners: Value| -> ObjectMeta {
             serde_json::from_value(json!({ "labels": labels, "ownerReferences": owners })).unwrap()
         };
@@ -110,16 +110,16 @@ mod tests {
         for other in [
             labels("test", "1"),
             labels("prod", "2"),
-            labelled(own.clone(), LABEL_MANAGED_BY, "Helm"),
+            with_label(own.clone(), LABEL_MANAGED_BY, "Helm"),
         ] {
             assert!(!is_orphan_of(&object(&other, json!([])), &own), "{other:?}");
         }
-        let of_tenant = labelled(Labels::new(), LABEL_MANAGED_BY, MANAGER);
-        assert!(!is_orphan_of(&object(&of_tenant, json!([])), &of_tenant));
+        let tenant_labels = with_label(Labels::new(), LABEL_MANAGED_BY, MANAGER);
+        assert!(!is_orphan_of(&object(&tenant_labels, json!([])), &tenant_labels));
     }
 
     #[tokio::test]
-    async fn an_owner_that_is_being_deleted_adopts_nothing() {
+    async fn deleted_owner_adopts_nothing() {
         let owner = OwnerReference {
             name: "prod".to_owned(),
             uid: "u1".to_owned(),

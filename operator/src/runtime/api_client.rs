@@ -18,11 +18,11 @@ use tower::{BoxError, Service, layer::layer_fn, util::MapResponseLayer};
 
 use super::{lease::guard::LeaseGuard, metrics::Metrics, nesting};
 
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// For one object, and for the beginning of a watch.
-const READ: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// For one page of a list: the API server's own limit, since a selector may have to pass over every pod of a large cluster.
-const PAGE: Duration = Duration::from_secs(60);
+const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a client is for.
 #[derive(Clone)]
@@ -37,17 +37,17 @@ pub enum Purpose {
 ///
 /// # Errors
 /// When the configuration makes no client.
-pub fn open(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> Result<Client, kube::Error> {
+pub fn build(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> Result<Client, kube::Error> {
     config.default_retry = false;
-    config.connect_timeout = Some(CONNECT);
-    let layer = layer_fn(|inner| Limited {
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    let layer = layer_fn(|inner| TimeoutService {
         inner,
         purpose: purpose.clone(),
         metrics: metrics.clone(),
     });
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&layer)
-        .with_layer(&MapResponseLayer::new(nesting::bounded))
+        .with_layer(&MapResponseLayer::new(nesting::limit_depth))
         .build())
 }
 
@@ -57,11 +57,11 @@ pub fn open(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> R
 /// When the configuration makes no client.
 pub fn for_command(config: kube::Config) -> Result<Client, kube::Error> {
     Ok(ClientBuilder::try_from(config)?
-        .with_layer(&MapResponseLayer::new(nesting::bounded))
+        .with_layer(&MapResponseLayer::new(nesting::limit_depth))
         .build())
 }
 
-struct Limited<S> {
+struct TimeoutService<S> {
     inner: S,
     purpose: Purpose,
     metrics: Metrics,
@@ -73,14 +73,14 @@ impl Purpose {
         match self {
             Purpose::Lease(duration) => Ok(*duration / 3),
             Purpose::Term(guard) if !request.method().is_safe() => {
-                let limit = guard.check()?;
+                let timeout = guard.check()?;
                 // The API server gives the write up too, also where it never learns that the connection was closed.
                 let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
-                *request.uri_mut() = format!("{path}?{query}&timeout={}ms", limit.as_millis()).parse()?;
-                Ok(limit)
+                *request.uri_mut() = format!("{path}?{query}&timeout={}ms", timeout.as_millis()).parse()?;
+                Ok(timeout)
             }
-            Purpose::Term(_) if has_parameter(request, "limit=") => Ok(PAGE),
-            Purpose::Term(_) => Ok(READ),
+            Purpose::Term(_) if has_parameter(request, "limit=") => Ok(LIST_TIMEOUT),
+            Purpose::Term(_) => Ok(READ_TIMEOUT),
         }
     }
 }
@@ -90,7 +90,7 @@ fn has_parameter(request: &Request<Body>, prefix: &str) -> bool {
     query.split('&').any(|parameter| parameter.starts_with(prefix))
 }
 
-impl<S> Service<Request<Body>> for Limited<S>
+impl<S> Service<Request<Body>> for TimeoutService<S>
 where
     S: Service<Request<Body>, Response = Response<Box<DynBody>>, Error = BoxError, Future: Send + 'static>,
 {
@@ -103,22 +103,22 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let limit = match self.purpose.admit(&mut request) {
-            Ok(limit) => limit,
+        let timeout = match self.purpose.admit(&mut request) {
+            Ok(timeout) => timeout,
             Err(error) => return std::future::ready(Err(error)).boxed(),
         };
         let (method, metrics) = (request.method().clone(), self.metrics.clone());
-        let answer = match has_parameter(&request, "watch=true") {
+        let response = match has_parameter(&request, "watch=true") {
             true => self.inner.call(request).boxed(),
-            false => whole(self.inner.call(request).boxed()),
+            false => buffer_body(self.inner.call(request).boxed()),
         };
-        let deadline = tokio::time::sleep(limit);
+        let deadline = tokio::time::sleep(timeout);
         Box::pin(async move {
             let result = tokio::select! {
                 // A process that wakes from a freeze must not send what it had admitted before.
                 biased;
                 () = deadline => Err(BoxError::from("the API server did not answer in time")),
-                result = answer => result,
+                result = response => result,
             };
             metrics.count_request(&method, result.as_ref().ok().map(Response::status));
             result
@@ -126,11 +126,11 @@ where
     }
 }
 
-type Answer = BoxFuture<'static, Result<Response<Box<DynBody>>, BoxError>>;
+type ResponseFuture = BoxFuture<'static, Result<Response<Box<DynBody>>, BoxError>>;
 
 /// The answer with all of its body, so that the time limit covers that too.
-fn whole(answer: Answer) -> Answer {
-    let collected = answer.and_then(|response| {
+fn buffer_body(future: ResponseFuture) -> ResponseFuture {
+    let collected = future.and_then(|response| {
         let (head, body) = response.into_parts();
         body.collect().map_ok(|body| {
             let body: Box<DynBody> = Box::new(Full::new(body.to_bytes()).map_err(BoxError::from));
@@ -150,54 +150,54 @@ mod tests {
     };
 
     use super::*;
-    use crate::runtime::{lease::guard::Moment, locked::Locked};
+    use crate::runtime::{lease::guard::ClockReading, locked::Locked};
 
     const BUSY: &str = "HTTP/1.1 503 Busy\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
     /// Sends one write, which fails, to a server that always gives this answer and closes no connection. Returns what the server got.
-    async fn write(purpose: Purpose, answer: &'static str) -> Vec<String> {
+    async fn failing_write(purpose: Purpose, response: &'static str) -> Vec<String> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut config = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
         config.root_cert = Some(Vec::new());
-        let got = Arc::new(Locked::new(Vec::new()));
-        let requests = got.clone();
+        let received = Arc::new(Locked::new(Vec::new()));
+        let requests = received.clone();
         tokio::spawn(async move {
             let mut streams = Vec::new();
             while let Ok((mut stream, _)) = listener.accept().await {
                 let mut head = Vec::with_capacity(1_024);
                 stream.read_buf(&mut head).await.unwrap();
                 requests.lock().push(String::from_utf8(head).unwrap());
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
                 streams.push(stream);
             }
         });
-        let client = open(config, &purpose, &Metrics::default()).unwrap();
+        let client = build(config, &purpose, &Metrics::default()).unwrap();
         let sent = client.request_text(Request::delete("/api/v1/x").body(Vec::new()).unwrap());
-        tokio::time::timeout(READ, sent).await.expect("it hangs").unwrap_err();
-        got.lock().clone()
+        tokio::time::timeout(READ_TIMEOUT, sent).await.expect("it hangs").unwrap_err();
+        received.lock().clone()
     }
 
     fn guard() -> LeaseGuard {
-        LeaseGuard::new(Duration::from_secs(60), Moment::now())
+        LeaseGuard::new(Duration::from_secs(60), ClockReading::now())
     }
 
     #[tokio::test]
-    async fn a_write_is_sent_once_and_names_its_time_limit() {
-        let got = write(Purpose::Term(guard()), BUSY).await;
-        assert!(got.len() == 1 && got[0].contains("&timeout="), "{got:?}");
+    async fn write_is_sent_once_with_a_timeout() {
+        let received = failing_write(Purpose::Term(guard()), BUSY).await;
+        assert!(received.len() == 1 && received[0].contains("&timeout="), "{received:?}");
     }
 
     #[tokio::test]
     async fn no_write_is_sent_without_the_lease() {
         let guard = guard();
         guard.end();
-        assert_eq!(write(Purpose::Term(guard), BUSY).await, [""; 0]);
+        assert_eq!(failing_write(Purpose::Term(guard), BUSY).await, [""; 0]);
     }
 
     #[tokio::test]
-    async fn an_answer_that_never_comes_or_never_ends_is_given_up() {
-        for answer in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"] {
-            write(Purpose::Lease(Duration::from_millis(600)), answer).await;
+    async fn missing_or_incomplete_response_times_out() {
+        for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"] {
+            failing_write(Purpose::Lease(Duration::from_millis(600)), response).await;
         }
     }
 }

@@ -17,21 +17,21 @@ use serde_json::{Value, json};
 
 use super::{
     adoption::{adopt, controller, is_orphan_of},
-    applied::Name,
+    applied::ObjectId,
     context::Context,
     quantity,
 };
-use crate::error::{Error, Kind};
+use crate::error::{Error, ErrorKind};
 
 /// The hash of what was applied last: a field that is no longer wanted is still in the object, and would not be missed otherwise.
 const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
 
 /// The version that no stored object has. An apply that names it creates an object, and conflicts with one that is there. A POST would do
 /// that too, but leave the fields to another manager, from which no later apply could take one away.
-const ABSENT: &str = "1";
+const ABSENT_VERSION: &str = "1";
 
 /// Fields whose meaning changes by anything that is added: a selector with one more label may select nothing. An apply replaces each whole.
-const EXACT: [&str; 4] = ["selector", "podSelector", "ingress", "egress"];
+const EXACT_FIELDS: [&str; 4] = ["selector", "podSelector", "ingress", "egress"];
 
 /// A kind of objects that the operator writes.
 pub trait Object: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned {}
@@ -51,13 +51,13 @@ pub async fn apply<K: Object>(context: &Context, desired: K) -> Result<(), Error
 /// # Errors
 /// As [`apply`], and those of `check`.
 pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
-    let Some(change) = look(context, &desired).await? else {
+    let Some(pending) = diff(context, &desired).await? else {
         return Ok(());
     };
     check.await?;
-    match write::<K>(context, change).await {
+    match write::<K>(context, pending).await {
         // The looks at several objects may make the RoleBinding of their namespace at once: the others find it as they want it.
-        Err(error) if error.kind() == Kind::Conflict && look(context, &desired).await?.is_none() => Ok(()),
+        Err(error) if error.kind() == ErrorKind::Conflict && diff(context, &desired).await?.is_none() => Ok(()),
         result => result,
     }
 }
@@ -67,27 +67,27 @@ pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: imp
 /// # Errors
 /// As [`apply`].
 pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
-    match look(context, desired).await?.and_then(|change| change.orphan) {
+    match diff(context, desired).await?.and_then(|pending| pending.orphan) {
         Some(orphan) => adopt::<K>(context, &orphan.0, &orphan.1).await,
         None => Ok(()),
     }
 }
 
-async fn write<K: Object>(context: &Context, change: Change) -> Result<(), Error> {
-    let Change {
+async fn write<K: Object>(context: &Context, pending: PendingWrite) -> Result<(), Error> {
+    let PendingWrite {
         key,
         hash,
         orphan,
-        first,
+        pre_patch,
         annotated,
-    } = change;
+    } = pending;
     if let Some(orphan) = orphan {
         Box::pin(adopt::<K>(context, &orphan.0, &orphan.1)).await?;
     }
     let (kind, namespace, name) = &key;
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
-    if let Some(first) = first {
-        let patched = api.patch_metadata(name, &PatchParams::apply(MANAGER), &Patch::Merge(first)).await;
+    if let Some(pre_patch) = pre_patch {
+        let patched = api.patch_metadata(name, &PatchParams::apply(MANAGER), &Patch::Merge(pre_patch)).await;
         patched.map_err(Error::kubernetes(format!("put back {kind} {namespace}/{name}")))?;
     }
     // Forced: in an object that is ours, another manager's edit of a field that we set does not last.
@@ -106,8 +106,8 @@ async fn write<K: Object>(context: &Context, change: Change) -> Result<(), Error
 /// # Errors
 /// As [`apply`].
 pub async fn difference<K: Object>(context: &Context, desired: &K) -> Result<Option<String>, Error> {
-    let change = look(context, desired).await?;
-    Ok(change.map(|Change { key: (kind, _, name), .. }| format!("{kind} {name}")))
+    let pending = diff(context, desired).await?;
+    Ok(pending.map(|PendingWrite { key: (kind, _, name), .. }| format!("{kind} {name}")))
 }
 
 /// Whether `desired` is what was applied to `live` last, so that whatever differs is an edit by another.
@@ -120,33 +120,33 @@ fn hash_of(desired: &Value) -> String {
 }
 
 /// What would be written.
-struct Change {
-    key: Name,
+struct PendingWrite {
+    key: ObjectId,
     hash: String,
     /// The metadata of the live object and its new controller, if it has none.
     orphan: Option<Box<(ObjectMeta, OwnerReference)>>,
     /// A merge patch that has to come before the apply.
-    first: Option<Value>,
+    pre_patch: Option<Value>,
     annotated: Value,
 }
 
 /// None: the object is as wanted.
-async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change>, Error> {
+async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<PendingWrite>, Error> {
     let kind = K::kind(&()).into_owned();
     let name = desired.name_any();
     let namespace = desired.namespace().unwrap_or_default();
-    let what = format!("apply {kind} {namespace}/{name}");
-    let hash = hash_of(&to_value(desired, &what)?);
+    let action = format!("apply {kind} {namespace}/{name}");
+    let hash = hash_of(&to_value(desired, &action)?);
     let key = (kind.clone(), namespace.clone(), name.clone());
-    let known = context.caches.version(&kind, &(namespace.clone(), name.clone()));
-    if known.is_some() && context.applied.holds(&key, &hash, known.as_deref()) {
+    let cached_version = context.caches.version(&kind, &(namespace.clone(), name.clone()));
+    if cached_version.is_some() && context.applied.is_current(&key, &hash, cached_version.as_deref()) {
         return Ok(None);
     }
 
     let mut annotated = {
         let mut annotated = desired.clone();
         annotated.annotations_mut().insert(ANNOTATION_APPLIED.to_owned(), hash.clone());
-        to_value(&annotated, &what)?
+        to_value(&annotated, &action)?
     };
     let api: Api<K> = Api::namespaced(context.client.clone(), &namespace);
     let live = api
@@ -156,57 +156,57 @@ async fn look<K: Object>(context: &Context, desired: &K) -> Result<Option<Change
     // An object that another owner makes between this read and the write is not taken over.
     let precondition = match &live {
         Some(live) => ("uid", live.uid()),
-        None => ("resourceVersion", Some(ABSENT.to_owned())),
+        None => ("resourceVersion", Some(ABSENT_VERSION.to_owned())),
     };
-    let (mut first, mut orphan) = (None, None);
+    let (mut pre_patch, mut orphan) = (None, None);
     if let Some(live) = live {
-        if !is_ours(live.meta(), desired.meta()) && !was_left(live.meta(), desired.meta()) && !is_orphan_of(live.meta(), desired.labels()) {
-            return Err(match last_owner(live.meta(), desired.meta()) {
+        if !is_ours(live.meta(), desired.meta()) && !is_left_behind(live.meta(), desired.meta()) && !is_orphan_of(live.meta(), desired.labels()) {
+            return Err(match deleted_owner_kind(live.meta(), desired.meta()) {
                 Some(owner) => Error::BeingCollected { kind, name, owner },
                 None => Error::NotOwned { kind, name },
             });
         }
-        let stored = to_value(&live, &what)?;
+        let stored = to_value(&live, &action)?;
         if covers(&stored, &annotated) {
             context.applied.record(key, hash, live.resource_version());
             return Ok(None);
         }
-        first = clear_the_way(&stored, &annotated);
+        pre_patch = repair_patch(&stored, &annotated);
         let owner = controller(desired.meta()).filter(|_| controller(live.meta()).is_none());
         orphan = owner.map(|owner| Box::new((live.meta().clone(), owner.clone())));
     }
     if let Some(Value::Object(metadata)) = annotated.get_mut("metadata") {
         metadata.entry(precondition.0).or_insert(precondition.1.into());
     }
-    Ok(Some(Change {
+    Ok(Some(PendingWrite {
         key,
         hash,
         orphan,
-        first,
+        pre_patch,
         annotated,
     }))
 }
 
 /// A merge patch for what an apply cannot put right, because it leaves what others have added and the result would be refused: a Service's
 /// port of our name under another number, or a budget's `minAvailable` beside our `maxUnavailable`.
-fn clear_the_way(live: &Value, desired: &Value) -> Option<Value> {
-    let (stored, wanted) = (live.get("spec")?, desired.get("spec")?);
+fn repair_patch(live: &Value, desired: &Value) -> Option<Value> {
+    let (stored, desired_spec) = (live.get("spec")?, desired.get("spec")?);
     // The chart's admission policies let no write through that leaves an object without its labels and its selector.
     let metadata = json!({ "uid": live.pointer("/metadata/uid"), "labels": desired.pointer("/metadata/labels") });
-    let selector = wanted.get("selector")?;
-    let spec = match (stored.get("minAvailable"), wanted.get("maxUnavailable")) {
-        (Some(_), Some(most)) => json!({ "selector": selector, "minAvailable": null, "maxUnavailable": most }),
-        _ => json!({ "selector": selector, "ports": ports_put_back(stored.get("ports")?.as_array()?, wanted.get("ports")?.as_array()?)? }),
+    let selector = desired_spec.get("selector")?;
+    let spec = match (stored.get("minAvailable"), desired_spec.get("maxUnavailable")) {
+        (Some(_), Some(max_unavailable)) => json!({ "selector": selector, "minAvailable": null, "maxUnavailable": max_unavailable }),
+        _ => json!({ "selector": selector, "ports": repaired_ports(stored.get("ports")?.as_array()?, desired_spec.get("ports")?.as_array()?)? }),
     };
     Some(json!({ "metadata": metadata, "spec": spec }))
 }
 
 /// Our ports and those that others added; none unless one of ours has another number or protocol. The API server keeps each name's `nodePort`.
-fn ports_put_back<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a Value>> {
+fn repaired_ports<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a Value>> {
     let same = |field: &str, one: &Value, other: &Value| one.get(field) == other.get(field);
-    let has_place = |port: &Value, own: &Value| same("port", port, own) && same("protocol", port, own);
-    let is_moved = |port: &Value| desired.iter().any(|own| same("name", port, own) && !has_place(port, own));
-    let is_added = |port: &&Value| !desired.iter().any(|own| same("name", port, own) || has_place(port, own));
+    let same_number = |port: &Value, own: &Value| same("port", port, own) && same("protocol", port, own);
+    let is_moved = |port: &Value| desired.iter().any(|own| same("name", port, own) && !same_number(port, own));
+    let is_added = |port: &&Value| !desired.iter().any(|own| same("name", port, own) || same_number(port, own));
     let ports = desired.iter().chain(live.iter().filter(is_added));
     live.iter().any(is_moved).then(|| ports.collect())
 }
@@ -214,39 +214,39 @@ fn ports_put_back<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a
 /// A reference that makes `owner` the controller of an object.
 ///
 /// # Errors
-/// [`Error::Waits`] for an object that the API server has not stored yet.
+/// [`Error::Pending`] for an object that the API server has not stored yet.
 pub fn controller_of<K: Resource<DynamicType = ()>>(owner: &K) -> Result<OwnerReference, Error> {
     owner
         .controller_owner_ref(&())
-        .ok_or_else(|| Error::Waits("the object has no uid yet".to_owned()))
+        .ok_or_else(|| Error::Pending("the object has no uid yet".to_owned()))
 }
 
-fn to_value<K: Serialize>(object: &K, what: &str) -> Result<Value, Error> {
-    serde_json::to_value(object).map_err(|error| Error::kubernetes(what)(kube::Error::SerdeError(error)))
+fn to_value<K: Serialize>(object: &K, action: &str) -> Result<Value, Error> {
+    serde_json::to_value(object).map_err(|error| Error::kubernetes(action)(kube::Error::SerdeError(error)))
 }
 
 fn is_ours(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
     match controller(desired) {
-        Some(wanted) => controller(live).is_some_and(|owner| owner.uid == wanted.uid),
+        Some(expected) => controller(live).is_some_and(|owner| owner.uid == expected.uid),
         None => label(live, LABEL_MANAGED_BY) == Some(MANAGER),
     }
 }
 
 /// Whether it was left behind by an earlier KvCluster of the same data: the operator made it for this cluster id, and it has no controller,
 /// or one that is gone by now and whose going it survives, because it shares another owner (a volume claim) with what is wanted.
-fn was_left(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
+fn is_left_behind(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
     let id = label(desired, LABEL_CLUSTER_ID);
     if id.is_none() || label(live, LABEL_CLUSTER_ID) != id || label(live, LABEL_MANAGED_BY) != Some(MANAGER) {
         return false;
     }
-    let is_shared = |owner: &OwnerReference| owner.controller != Some(true) && owners(desired).any(|wanted| wanted.uid == owner.uid);
-    controller(live).is_none() || (last_owner(live, desired).is_some() && owners(live).any(is_shared))
+    let is_shared = |owner: &OwnerReference| owner.controller != Some(true) && owners(desired).any(|expected| expected.uid == owner.uid);
+    controller(live).is_none() || (deleted_owner_kind(live, desired).is_some() && owners(live).any(is_shared))
 }
 
 /// The kind of the owner, where it is an object of the same kind and name that lived before: then the object goes by itself.
-fn last_owner(live: &ObjectMeta, desired: &ObjectMeta) -> Option<String> {
-    let (owner, wanted) = (controller(live)?, controller(desired)?);
-    (owner.kind == wanted.kind && owner.name == wanted.name).then(|| owner.kind.clone())
+fn deleted_owner_kind(live: &ObjectMeta, desired: &ObjectMeta) -> Option<String> {
+    let (owner, expected) = (controller(live)?, controller(desired)?);
+    (owner.kind == expected.kind && owner.name == expected.name).then(|| owner.kind.clone())
 }
 
 fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
@@ -262,7 +262,7 @@ fn covers(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
             Some(live) if matches!(key.as_str(), "requests" | "limits" | "sizeLimit") && covers_quantities(live, desired) => true,
-            Some(live) if EXACT.contains(&key.as_str()) && has_more(live, desired) => false,
+            Some(live) if EXACT_FIELDS.contains(&key.as_str()) && has_extra_fields(live, desired) => false,
             Some(live) => covers(live, desired),
             None => is_empty(desired),
         }),
@@ -274,12 +274,12 @@ fn covers(live: &Value, desired: &Value) -> bool {
 }
 
 /// Whether `live` has a field, at any depth, that `desired` lacks.
-fn has_more(live: &Value, desired: &Value) -> bool {
+fn has_extra_fields(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), _) => live
             .iter()
-            .any(|(key, live)| desired.get(key).is_none_or(|desired| has_more(live, desired))),
-        (Value::Array(live), Value::Array(desired)) => live.iter().zip(desired).any(|(live, desired)| has_more(live, desired)),
+            .any(|(key, live)| desired.get(key).is_none_or(|desired| has_extra_fields(live, desired))),
+        (Value::Array(live), Value::Array(desired)) => live.iter().zip(desired).any(|(live, desired)| has_extra_fields(live, desired)),
         _ => false,
     }
 }
@@ -308,7 +308,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quantity_in_another_unit_is_no_difference() {
+    fn quantities_are_compared_by_value() {
         let limits = |cpu, memory| json!({ "limits": { "cpu": cpu, "memory": memory } });
         assert!(covers(&limits("700m", "1Gi"), &limits("0.7", "1024Mi")));
         assert!(!covers(&limits("700m", "1Gi"), &limits("0.7", "1G")));
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_api_server_filled_in_is_no_difference() {
+    fn server_defaults_are_ignored() {
         let live = json!({ "a": { "b": 1, "c": 2 }, "list": [{ "x": 1, "y": 2 }] });
         assert!(covers(&live, &json!({ "a": { "b": 1 }, "list": [{ "x": 1 }], "none": {} })));
         for different in [
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_added_to_a_selector_or_a_rule_is_a_difference() {
+    fn additions_to_selectors_and_rules_are_drift() {
         assert!(!covers(
             &json!({ "selector": { "a": "1", "b": "2" } }),
             &json!({ "selector": { "a": "1" } })
@@ -343,16 +343,16 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_port_is_put_back_and_an_added_one_stays() {
+    fn changed_port_is_restored_and_added_port_is_kept() {
         let port = |name: &str, number: u16| json!({ "name": name, "port": number, "protocol": "TCP" });
         let (own, added) = ([port("data", 8080)], port("tls", 443));
-        assert_eq!(ports_put_back(&[port("data", 8080), added.clone()], &own), None);
+        assert_eq!(repaired_ports(&[port("data", 8080), added.clone()], &own), None);
         let edited = [port("data", 80), added.clone(), port("in-its-place", 8080)];
-        assert_eq!(ports_put_back(&edited, &own), Some(vec![&own[0], &added]));
+        assert_eq!(repaired_ports(&edited, &own), Some(vec![&own[0], &added]));
     }
 
     #[test]
-    fn what_an_earlier_object_of_the_same_data_left_behind_is_taken_over() {
+    fn objects_left_by_a_predecessor_are_taken_over() {
         let owner = |kind: &str, name: &str, uid: &str, controller: Option<bool>| OwnerReference {
             kind: kind.to_owned(),
             name: name.to_owned(),
@@ -373,14 +373,14 @@ mod tests {
         };
         let claim = || owner("PersistentVolumeClaim", "data", "claim", None);
         let desired = meta(MANAGER, "id", vec![owner("KvCluster", "prod", "new", Some(true)), claim()]);
-        let gone = || owner("KvCluster", "prod", "old", Some(true));
-        assert!(was_left(&meta(MANAGER, "id", vec![claim()]), &desired), "the controller is gone");
+        let deleted = || owner("KvCluster", "prod", "old", Some(true));
+        assert!(is_left_behind(&meta(MANAGER, "id", vec![claim()]), &desired), "the controller is gone");
         assert!(
-            was_left(&meta(MANAGER, "id", vec![gone(), claim()]), &desired),
+            is_left_behind(&meta(MANAGER, "id", vec![deleted(), claim()]), &desired),
             "it survives its controller"
         );
-        for (other, why) in [
-            (meta(MANAGER, "id", vec![gone()]), "it goes with its controller"),
+        for (other, case) in [
+            (meta(MANAGER, "id", vec![deleted()]), "it goes with its controller"),
             (meta(MANAGER, "other", vec![claim()]), "another cluster's"),
             (meta("someone", "id", vec![claim()]), "not the operator's"),
             (
@@ -388,12 +388,12 @@ mod tests {
                 "another controller's",
             ),
         ] {
-            assert!(!was_left(&other, &desired), "{why}");
+            assert!(!is_left_behind(&other, &desired), "{case}");
         }
     }
 
     #[test]
-    fn only_the_same_controller_makes_an_object_ours() {
+    fn ownership_requires_the_same_controller() {
         let owner = |uid: &str, controller| OwnerReference {
             uid: uid.to_owned(),
             controller,

@@ -5,7 +5,7 @@
 //! ([`super::triggers`]). Absent: Secrets, which are read when they are needed; decisions on a store that was never filled.
 
 mod claims;
-pub mod kept;
+pub mod typed;
 mod nodes;
 pub mod packed;
 pub mod scope;
@@ -28,7 +28,7 @@ use kvfleet_crds::{KvCluster, Tenant};
 use tokio::sync::watch;
 
 use self::{
-    kept::{Kept, Watch},
+    typed::{TypedCache, WatchTask},
     scope::Scope,
     stores::Stores,
 };
@@ -36,42 +36,42 @@ use super::{key::Key, triggers::Triggers};
 
 pub struct Caches {
     scopes: Vec<Stores>,
-    filled: watch::Receiver<bool>,
+    synced: watch::Receiver<bool>,
 }
 
 /// What keeps the stores current.
 pub struct Watches {
-    watches: Vec<Watch>,
-    filling: Filling,
+    watches: Vec<WatchTask>,
+    waiter: SyncWaiter,
 }
 
 impl Watches {
     /// Watches for as long as it is polled.
     pub async fn run(self) {
-        let Watches { watches, filling } = self;
-        future::join(filling.complete(), future::join_all(watches)).await;
+        let Watches { watches, waiter } = self;
+        future::join(waiter.wait(), future::join_all(watches)).await;
     }
 }
 
 /// The one that waits for the stores. There is one of it: a kube-runtime store wakes only the last of several that wait for it, and the
 /// others would wait without end. Everything else waits in [`Caches::filled`], where each is woken.
-struct Filling {
+struct SyncWaiter {
     stores: Vec<BoxFuture<'static, ()>>,
-    filled: watch::Sender<bool>,
+    synced: watch::Sender<bool>,
 }
 
-impl Filling {
+impl SyncWaiter {
     /// Resolves, and lets go those who wait in [`Caches::filled`], when every store that decisions are made on has been filled once.
-    async fn complete(self) {
-        let Filling { stores, filled } = self;
+    async fn wait(self) {
+        let SyncWaiter { stores, synced } = self;
         future::join_all(stores).await;
-        filled.send_replace(true);
+        synced.send_replace(true);
     }
 }
 
 /// Resolves when a store has been filled once. It takes the store's only place to wait.
 #[expect(clippy::disallowed_methods, reason = "called once for each store: see `Filling`")]
-async fn once_filled<K>(store: Store<K>)
+async fn wait_for_store<K>(store: Store<K>)
 where
     K: Resource<DynamicType = ()> + Clone + 'static,
 {
@@ -80,7 +80,7 @@ where
 }
 
 /// Those that decisions are made on.
-fn decisive(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
+fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
     let Stores {
         scope: _,
         clusters,
@@ -100,11 +100,11 @@ fn decisive(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         network_policies: _,
     } = stores;
     vec![
-        once_filled(clusters.store.clone()).boxed(),
-        pods.clone().filled().boxed(),
-        config_maps.clone().filled().boxed(),
-        stateful_sets.clone().filled().boxed(),
-        claims.clone().filled().boxed(),
+        wait_for_store(clusters.store.clone()).boxed(),
+        pods.clone().wait_for_sync().boxed(),
+        config_maps.clone().wait_for_sync().boxed(),
+        stateful_sets.clone().wait_for_sync().boxed(),
+        claims.clone().wait_for_sync().boxed(),
     ]
 }
 
@@ -112,22 +112,22 @@ impl Caches {
     /// The stores, empty until the watches run.
     pub fn open(client: &Client, scopes: Vec<Scope>, triggers: &Arc<Triggers>) -> (Self, Watches) {
         let (scopes, watches): (Vec<Stores>, Vec<_>) = scopes.into_iter().map(|scope| Stores::open(client, scope, triggers)).unzip();
-        let (sender, filled) = watch::channel(false);
-        let filling = Filling {
-            stores: scopes.iter().flat_map(decisive).collect(),
-            filled: sender,
+        let (sender, synced) = watch::channel(false);
+        let waiter = SyncWaiter {
+            stores: scopes.iter().flat_map(required_stores).collect(),
+            synced: sender,
         };
         let watches = watches.into_iter().flatten().collect();
-        (Caches { scopes, filled }, Watches { watches, filling })
+        (Caches { scopes, synced }, Watches { watches, waiter })
     }
 
     /// The KvClusters of each scope.
-    pub fn cluster_scopes(&self) -> Vec<Kept<KvCluster>> {
+    pub fn cluster_caches(&self) -> Vec<TypedCache<KvCluster>> {
         self.scopes.iter().map(|stores| stores.clusters.clone()).collect()
     }
 
     /// The Tenants of each scope.
-    pub fn tenant_scopes(&self) -> Vec<Kept<Tenant>> {
+    pub fn tenant_caches(&self) -> Vec<TypedCache<Tenant>> {
         self.scopes.iter().map(|stores| stores.tenants.clone()).collect()
     }
 
@@ -147,13 +147,13 @@ impl Caches {
     }
 
     /// Whether the Tenants of a namespace are known: an empty store holds none either.
-    pub fn knows_tenants(&self, namespace: &str) -> bool {
+    pub fn tenants_synced(&self, namespace: &str) -> bool {
         self.stores(namespace)
             .is_some_and(|stores| stores.tenants.listed.load(Ordering::Relaxed))
     }
 
     /// Whether the operator works in a namespace.
-    pub fn watches(&self, namespace: &str) -> bool {
+    pub fn is_watched(&self, namespace: &str) -> bool {
         self.stores(namespace).is_some()
     }
 
@@ -202,21 +202,21 @@ impl Caches {
     }
 
     /// Whether the operator has the right to see nodes.
-    pub fn sees_nodes(&self) -> bool {
+    pub fn watches_nodes(&self) -> bool {
         self.scopes.iter().any(|stores| stores.scope == Scope::All)
     }
 
     /// Whether a node is cordoned; false where the operator may not see nodes.
     pub fn is_cordoned(&self, node: &str) -> bool {
-        self.scopes.iter().any(|stores| stores.cordoned.has(node))
+        self.scopes.iter().any(|stores| stores.cordoned.contains(node))
     }
 
-    pub fn stateful_set(&self, set: &Key) -> Option<Arc<PartialObjectMeta<StatefulSet>>> {
-        self.stores(&set.0)?.stateful_sets.get(set)
+    pub fn stateful_set(&self, key: &Key) -> Option<Arc<PartialObjectMeta<StatefulSet>>> {
+        self.stores(&key.0)?.stateful_sets.get(key)
     }
 
     /// Whether objects of this kind have a version here.
-    pub fn keeps(kind: &str) -> bool {
+    pub fn is_cached_kind(kind: &str) -> bool {
         matches!(
             kind,
             "ServiceAccount" | "ConfigMap" | "Service" | "StatefulSet" | "PodDisruptionBudget" | "NetworkPolicy" | "PersistentVolumeClaim"
@@ -239,21 +239,21 @@ impl Caches {
     }
 
     /// Tells whether the stores have been filled once.
-    pub fn are_filled(&self) -> impl Fn() -> bool + Send + Sync + use<> {
-        let filled = self.filled.clone();
-        move || *filled.borrow()
+    pub fn sync_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let synced = self.synced.clone();
+        move || *synced.borrow()
     }
 
     /// Resolves when the stores have been filled once: any number may wait. Controllers wait here before they start, so that no
     /// reconciliation waits for a store or decides on one that is not filled.
-    pub async fn filled(&self) {
-        let mut filled = self.filled.clone();
+    pub async fn wait_for_sync(&self) {
+        let mut synced = self.synced.clone();
         // An error says that the one who fills is gone, which ends the process elsewhere.
-        let _ = filled.wait_for(|filled| *filled).await;
+        let _ = synced.wait_for(|synced| *synced).await;
     }
 
     fn stores(&self, namespace: &str) -> Option<&Stores> {
-        self.scopes.iter().find(|stores| stores.scope.holds(namespace))
+        self.scopes.iter().find(|stores| stores.scope.contains(namespace))
     }
 }
 
@@ -267,23 +267,23 @@ mod tests {
 
     /// A kube-runtime store wakes the last of them alone.
     #[tokio::test]
-    async fn all_that_wait_for_the_stores_are_woken() {
+    async fn sync_wakes_all_waiters() {
         let (store, mut writer) = reflector::store::<KvCluster>();
-        let (sender, filled) = watch::channel(false);
-        let filling = Filling {
-            stores: vec![once_filled(store).boxed()],
-            filled: sender,
+        let (sender, synced) = watch::channel(false);
+        let waiter = SyncWaiter {
+            stores: vec![wait_for_store(store).boxed()],
+            synced: sender,
         };
         let caches = Arc::new(Caches {
             scopes: Vec::new(),
-            filled,
+            synced,
         });
         let mut waiting = tokio::task::JoinSet::new();
         for _ in 0..5 {
             let caches = caches.clone();
-            waiting.spawn(async move { caches.filled().await });
+            waiting.spawn(async move { caches.wait_for_sync().await });
         }
-        waiting.spawn(filling.complete());
+        waiting.spawn(waiter.wait());
         tokio::task::yield_now().await;
         writer.apply_watcher_event(&watcher::Event::Init);
         writer.apply_watcher_event(&watcher::Event::InitDone);

@@ -11,22 +11,22 @@ use kube::{Client, Resource, runtime::events::EventType};
 
 use super::{
     admin_clients::AdminClients,
-    applied::Applied,
+    applied::AppliedCache,
     caches::Caches,
-    events::{Happened, Recorder},
+    events::{EventData, Recorder},
     lease::guard::LeaseGuard,
     metrics::Metrics,
     secret_changes::SecretChanges,
-    terminating::Terminating,
+    terminating::TerminatingNamespaces,
     triggers::Triggers,
     watchdog::Watchdog,
 };
 use crate::{config::Config, error::Error};
 
 /// How long a pass waits for an event to be written. An event is news; the pass is what keeps the cluster.
-const EVENT: Duration = Duration::from_secs(2);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often what is kept of objects that are gone is dropped.
-const TIDY: Duration = Duration::from_secs(60);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Context {
     /// Stops writing requests while the Lease is not held.
@@ -40,13 +40,13 @@ pub struct Context {
     /// The ways to members.
     pub admins: AdminClients,
     /// What [`super::apply`] knows to be as wanted.
-    pub applied: Applied,
+    pub applied: AppliedCache,
     /// Whether every object is looked at.
     pub watchdog: Watchdog,
     /// Whether what was read from Secrets still holds.
     pub secrets: Arc<SecretChanges>,
     pub metrics: Metrics,
-    pub terminating: Terminating,
+    pub terminating: TerminatingNamespaces,
     recorder: Recorder,
 }
 
@@ -65,8 +65,8 @@ impl Context {
             recorder: Recorder::new(client.clone(), config.pod_name.clone()),
             admins: AdminClients::new(client.clone(), guard, secrets.clone()),
             secrets,
-            applied: Applied::default(),
-            terminating: Terminating::default(),
+            applied: AppliedCache::default(),
+            terminating: TerminatingNamespaces::default(),
             client,
             config,
             caches,
@@ -81,32 +81,32 @@ impl Context {
     where
         K: Resource<DynamicType = ()>,
     {
-        if self.terminating.holds(object) {
+        if self.terminating.contains(object) {
             return;
         }
-        let happened = Happened {
+        let event = EventData {
             regarding: object.object_ref(&()),
             type_,
             reason: reason.to_owned(),
             action: action.to_owned(),
             note,
         };
-        let written = tokio::time::timeout(EVENT, self.recorder.publish(happened)).await;
+        let written = tokio::time::timeout(EVENT_TIMEOUT, self.recorder.publish(event)).await;
         match written.map(|written| written.map_err(Error::kubernetes("write an event"))) {
             Ok(Ok(())) => {}
-            Ok(Err(error)) if error.is_namespace_terminating() => self.terminating.note(object, &self.caches, Instant::now()),
+            Ok(Err(error)) if error.is_namespace_terminating() => self.terminating.record(object, &self.caches, Instant::now()),
             Ok(Err(error)) => tracing::warn!(reason, error = %crate::error::chain(&error), "an event could not be written"),
-            Err(_) => tracing::warn!(reason, timeout = ?EVENT, "an event could not be written in time"),
+            Err(_) => tracing::warn!(reason, timeout = ?EVENT_TIMEOUT, "an event could not be written in time"),
         }
     }
 
     /// Forgets what is kept of objects that are gone, for as long as it is polled.
-    pub async fn tidy(self: Arc<Self>) {
+    pub async fn prune_loop(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(TIDY).await;
+            tokio::time::sleep(PRUNE_INTERVAL).await;
             self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
             self.applied.retain_cached(&self.caches);
-            self.terminating.tidy();
+            self.terminating.prune();
         }
     }
 }
@@ -120,12 +120,12 @@ mod tests {
     use kvfleet_crds::KvCluster;
 
     use super::*;
-    use crate::runtime::{lease::guard::Moment, triggers};
+    use crate::runtime::{lease::guard::ClockReading, triggers};
 
     /// An API server that never answers.
-    struct Hangs;
+    struct HangingServer;
 
-    impl tower::Service<hyper::Request<Body>> for Hangs {
+    impl tower::Service<hyper::Request<Body>> for HangingServer {
         type Response = hyper::Response<Body>;
         type Error = std::io::Error;
         type Future = Pending<Result<Self::Response, Self::Error>>;
@@ -140,18 +140,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_event_that_is_never_written_holds_up_no_pass_for_long() {
-        let client = Client::new(Hangs, "default");
-        let (triggers, _triggered) = triggers::open(&[]);
+    async fn event_write_times_out() {
+        let client = Client::new(HangingServer, "default");
+        let (triggers, _receivers) = triggers::open(&[]);
         let (caches, _watches) = Caches::open(&client, Vec::new(), &triggers);
         let config = crate::cluster::fixtures::config();
-        let guard = LeaseGuard::new(config.lease_duration, Moment::now());
+        let guard = LeaseGuard::new(config.lease_duration, ClockReading::now());
         let context = Context::new(client, config, caches, triggers, Watchdog::default(), Metrics::default(), guard);
         let cluster = KvCluster::new(
             "prod",
             serde_json::from_value(serde_json::json!({ "storage": { "size": "1Gi" } })).unwrap(),
         );
         let event = context.event(&cluster, EventType::Normal, "PrimaryChanged", "Follow", "a leads".to_owned());
-        tokio::time::timeout(EVENT * 2, event).await.unwrap();
+        tokio::time::timeout(EVENT_TIMEOUT * 2, event).await.unwrap();
     }
 }

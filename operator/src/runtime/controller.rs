@@ -18,15 +18,15 @@ use kube::{
 use kvfleet_crds::{KvCluster, Tenant};
 use tokio::task::JoinSet;
 
-use self::queue::{Cause, Queue};
+use self::queue::{Cause, WorkQueue};
 use super::{
-    caches::kept::Kept,
+    caches::typed::TypedCache,
     context::Context,
     key::{Key, key, reference},
-    memory::{Memories, Memory},
+    object_state::{ObjectStates, ObjectState},
     metrics::controller::ControllerMetrics,
     retry, terminating,
-    watchdog::{Known, Looks},
+    watchdog::{CachedObject, ReconcileTracker},
 };
 use crate::error::{Error, chain};
 
@@ -34,17 +34,17 @@ use crate::error::{Error, chain};
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
 /// A kind whose status says which spec it speaks of.
-pub trait Reconciled: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
+pub trait Reconcilable: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
     fn observed_generation(&self) -> Option<i64>;
 }
 
-impl Reconciled for KvCluster {
+impl Reconcilable for KvCluster {
     fn observed_generation(&self) -> Option<i64> {
         self.status.as_ref()?.observed_generation
     }
 }
 
-impl Reconciled for Tenant {
+impl Reconcilable for Tenant {
     fn observed_generation(&self) -> Option<i64> {
         self.status.as_ref()?.observed_generation
     }
@@ -53,30 +53,30 @@ impl Reconciled for Tenant {
 /// What a controller does with an object of its kind.
 pub trait Reconciler: Send + Sync + 'static {
     const KIND: &'static str;
-    type Object: Reconciled;
+    type Object: Reconcilable;
     /// What is remembered of an object between looks.
-    type Notes: Default + Send + 'static;
+    type State: Default + Send + 'static;
 
     /// One look at an object, and when the next is due; none: when it changes.
     fn reconcile(
         &self,
         object: &Arc<Self::Object>,
-        memory: &mut Memory<Self::Notes>,
+        state: &mut ObjectState<Self::State>,
     ) -> impl Future<Output = Result<Option<Duration>, Error>> + Send;
 
     /// How long the pause after a failed look may be at most.
-    fn longest_pause(&self, _object: &Self::Object, _notes: &Self::Notes) -> Duration {
+    fn max_backoff(&self, _object: &Self::Object, _state: &Self::State) -> Duration {
         Duration::MAX
     }
 }
 
 /// What the looks at the objects of one kind share.
-struct Work<R: Reconciler> {
+struct Controller<R: Reconciler> {
     context: Arc<Context>,
     reconciler: R,
     stores: Vec<Store<R::Object>>,
-    looks: Arc<Looks>,
-    memories: Memories<R::Notes>,
+    tracker: Arc<ReconcileTracker>,
+    states: ObjectStates<R::State>,
     metrics: ControllerMetrics,
 }
 
@@ -84,47 +84,47 @@ struct Work<R: Reconciler> {
 pub async fn run<R: Reconciler>(
     context: &Arc<Context>,
     reconciler: R,
-    scopes: Vec<Kept<R::Object>>,
+    scopes: Vec<TypedCache<R::Object>>,
     triggers: Vec<UnboundedReceiver<ObjectRef<R::Object>>>,
 ) {
     let workers = context.config.max_concurrent_reconciles;
-    let work = Arc::new(Work {
+    let controller = Arc::new(Controller {
         context: context.clone(),
         reconciler,
-        stores: scopes.iter().map(|kept| kept.store.clone()).collect(),
-        looks: context.watchdog.add(R::KIND, there(scopes, context.caches.are_filled())),
-        memories: Memories::default(),
+        stores: scopes.iter().map(|cache| cache.store.clone()).collect(),
+        tracker: context.watchdog.register(R::KIND, object_lister(scopes, context.caches.sync_probe())),
+        states: ObjectStates::default(),
         metrics: context.metrics.controller(R::KIND, workers),
     });
     let mut triggers = stream::select_all(triggers).ready_chunks(1_024);
-    let mut filled = std::pin::pin!(context.caches.filled());
-    let mut is_filled = false;
-    let mut queue = Queue::new(usize::from(workers));
+    let mut synced = std::pin::pin!(context.caches.wait_for_sync());
+    let mut is_synced = false;
+    let mut queue = WorkQueue::new(usize::from(workers));
     let mut running = JoinSet::new();
     loop {
         let now = Instant::now();
-        while is_filled && let Some((key, cause, due)) = queue.take(now) {
-            work.metrics.adds.inc();
-            work.metrics.waited.observe(now.duration_since(due).as_secs_f64());
-            running.spawn(work.clone().look(key.clone(), cause).map(|again| (key, again)));
+        while is_synced && let Some((key, cause, due)) = queue.take(now) {
+            controller.metrics.adds.inc();
+            controller.metrics.queue_time.observe(now.duration_since(due).as_secs_f64());
+            running.spawn(controller.clone().process(key.clone(), cause).map(|requeue| (key, requeue)));
         }
-        work.metrics.depth.set(queue.depth(now) as i64);
-        work.metrics.workers.set(running.len() as i64);
+        controller.metrics.depth.set(queue.depth(now) as i64);
+        controller.metrics.workers.set(running.len() as i64);
         let timer = queue.next_timer();
         tokio::select! {
-            () = &mut filled, if !is_filled => is_filled = true,
+            () = &mut synced, if !is_synced => is_synced = true,
             () = tokio::time::sleep_until((timer.unwrap_or(now) + TIMER_SLACK).into()), if timer.is_some() => {}
-            Some(ended) = running.join_next() => {
+            Some(joined) = running.join_next() => {
                 // A look has panicked, which ends the operator.
-                let Ok((key, again)) = ended else { return };
+                let Ok((key, requeue)) = joined else { return };
                 let now = Instant::now();
-                queue.done(key, again.and_then(|again| now.checked_add(again)), now);
+                queue.done(key, requeue.and_then(|requeue| now.checked_add(requeue)), now);
             }
             changed = triggers.next() => {
                 let Some(changed) = changed else { return };
                 for object in changed {
                     let key = (object.namespace.unwrap_or_default(), object.name);
-                    let cause = work.cause(&key);
+                    let cause = controller.cause(&key);
                     queue.add(key, cause, Instant::now());
                 }
             }
@@ -133,18 +133,18 @@ pub async fn run<R: Reconciler>(
 }
 
 /// Tells the watchdog which objects there are, once that is known.
-fn there<K: Reconciled>(scopes: Vec<Kept<K>>, are_filled: impl Fn() -> bool) -> impl Fn() -> Option<Vec<Known>> {
+fn object_lister<K: Reconcilable>(scopes: Vec<TypedCache<K>>, has_synced: impl Fn() -> bool) -> impl Fn() -> Option<Vec<CachedObject>> {
     move || {
-        let all_are_listed = scopes.iter().all(|kept| kept.listed.load(Ordering::Relaxed)) && are_filled();
-        let known = scopes.iter().flat_map(|kept| kept.store.state()).map(|object| Known {
+        let all_listed = scopes.iter().all(|cache| cache.listed.load(Ordering::Relaxed)) && has_synced();
+        let objects = scopes.iter().flat_map(|cache| cache.store.state()).map(|object| CachedObject {
             key: key(&*object),
             generation: object.meta().generation.unwrap_or_default(),
         });
-        all_are_listed.then(|| known.collect())
+        all_listed.then(|| objects.collect())
     }
 }
 
-impl<R: Reconciler> Work<R> {
+impl<R: Reconciler> Controller<R> {
     fn get(&self, key: &Key) -> Option<Arc<R::Object>> {
         let reference = reference(key);
         self.stores.iter().find_map(|store| store.get(&reference))
@@ -158,50 +158,50 @@ impl<R: Reconciler> Work<R> {
     }
 
     /// One look, and when the next is due. An object that went while it was waiting needs none.
-    async fn look(self: Arc<Self>, key: Key, cause: Cause) -> Option<Duration> {
+    async fn process(self: Arc<Self>, key: Key, cause: Cause) -> Option<Duration> {
         let object = self.get(&key)?;
-        let begun = Instant::now();
-        self.looks.begin(key.clone(), object.meta().generation.unwrap_or_default(), begun);
-        if let Some(rest) = self.context.terminating.rest(&*object, begun) {
-            self.looks.end(&key, Some(rest), begun);
-            return Some(rest);
+        let start = Instant::now();
+        self.tracker.begin(key.clone(), object.meta().generation.unwrap_or_default(), start);
+        if let Some(delay) = self.context.terminating.remaining_pause(&*object, start) {
+            self.tracker.end(&key, Some(delay), start);
+            return Some(delay);
         }
-        let mut memory = self.memories.take(&key, object.meta().uid.clone());
+        let mut state = self.states.take(&key, object.meta().uid.clone());
         // What changed during a rest has had no look.
-        memory.has_changed = cause != Cause::Timer || self.context.terminating.holds(&*object);
+        state.has_changed = cause != Cause::Timer || self.context.terminating.contains(&*object);
         // Boxed, as its steps are: a future that holds all of them would be copied as a whole at each spawn.
-        let again = match Box::pin(self.reconciler.reconcile(&object, &mut memory)).await {
-            Ok(again) => {
-                memory.failures = 0;
-                again.map_or(&self.metrics.succeeded, |_| &self.metrics.requeued).inc();
-                again
+        let requeue = match Box::pin(self.reconciler.reconcile(&object, &mut state)).await {
+            Ok(requeue) => {
+                state.failures = 0;
+                requeue.map_or(&self.metrics.succeeded, |_| &self.metrics.requeued).inc();
+                requeue
             }
             Err(error) => {
-                let again = self.pause(&object, &error, &memory);
-                memory.failures = memory.failures.saturating_add(1);
+                let requeue = self.handle_error(&object, &error, &state);
+                state.failures = state.failures.saturating_add(1);
                 self.metrics.count_failure();
-                Some(again)
+                Some(requeue)
             }
         };
-        self.metrics.time_work(begun.elapsed());
-        self.looks.end(&key, again, Instant::now());
+        self.metrics.observe_duration(start.elapsed());
+        self.tracker.end(&key, requeue, Instant::now());
         let objects = self.stores.iter().map(Store::len).sum();
-        self.memories.put(key, memory, objects, |key| self.get(key).is_some());
-        again
+        self.states.put(key, state, objects, |key| self.get(key).is_some());
+        requeue
     }
 
     /// Tells of a look that failed, and says when to try again.
-    fn pause(&self, object: &R::Object, error: &Error, memory: &Memory<R::Notes>) -> Duration {
+    fn handle_error(&self, object: &R::Object, error: &Error, state: &ObjectState<R::State>) -> Duration {
         let (context, key) = (&self.context, key(object));
         if error.is_namespace_terminating() {
-            context.terminating.note(object, &context.caches, Instant::now());
+            context.terminating.record(object, &context.caches, Instant::now());
         }
-        if context.terminating.holds(object) && object.meta().deletion_timestamp.is_none() {
+        if context.terminating.contains(object) && object.meta().deletion_timestamp.is_none() {
             tracing::debug!(namespace = key.0, name = key.1, error = chain(error), "goes with its namespace");
-            return terminating::REST;
+            return terminating::PAUSE;
         }
-        retry::log(R::KIND, &key, error, memory.failures);
-        retry::pause(error, memory.failures).min(self.reconciler.longest_pause(object, &memory.notes))
+        retry::log(R::KIND, &key, error, state.failures);
+        retry::backoff(error, state.failures).min(self.reconciler.max_backoff(object, &state.data))
     }
 }
 

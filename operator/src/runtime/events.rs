@@ -29,16 +29,16 @@ use super::locked::Locked;
 use crate::hash;
 
 /// How long the same words count as one series.
-const SERIES: Duration = Duration::from_secs(360);
+const SERIES_WINDOW: Duration = Duration::from_secs(360);
 /// How many series are remembered, some 150 bytes each. Of more, the one that was quiet longest is forgotten: it begins again.
-const MOST: usize = 1_000;
+const MAX_SERIES: usize = 1_000;
 /// The API server takes no longer note, bytes.
-const LONGEST_NOTE: usize = 1_000;
+const MAX_NOTE_BYTES: usize = 1_000;
 /// Room for the suffix in a name of at most 253 bytes.
-const LONGEST_NAME: usize = 200;
+const MAX_NAME_BYTES: usize = 200;
 
 #[derive(Clone, Debug)]
-pub struct Happened {
+pub struct EventData {
     /// To which object.
     pub regarding: ObjectReference,
     /// Whether a person should look.
@@ -54,7 +54,7 @@ pub struct Happened {
 pub struct Recorder {
     client: Client,
     instance: String,
-    /// By [`words`]. Never held while an event is written: the same words said twice at once are two events, and no write delays another one.
+    /// By [`series_key`]. Never held while an event is written: the same words said twice at once are two events, and no write delays another one.
     series: Locked<HashMap<String, Series>>,
 }
 
@@ -79,26 +79,26 @@ impl Recorder {
     ///
     /// # Errors
     /// When the API server does not take it.
-    pub async fn publish(&self, mut happened: Happened) -> Result<(), kube::Error> {
-        truncate(&mut happened.note, LONGEST_NOTE);
-        let words = words(&happened);
-        let api: Api<Event> = Api::namespaced(self.client.clone(), happened.regarding.namespace.as_deref().unwrap_or("default"));
-        let known = self
+    pub async fn publish(&self, mut data: EventData) -> Result<(), kube::Error> {
+        truncate(&mut data.note, MAX_NOTE_BYTES);
+        let key = series_key(&data);
+        let api: Api<Event> = Api::namespaced(self.client.clone(), data.regarding.namespace.as_deref().unwrap_or("default"));
+        let existing = self
             .series
             .lock()
-            .get(&words)
-            .filter(|known| known.last.elapsed() < SERIES)
+            .get(&key)
+            .filter(|existing| existing.last.elapsed() < SERIES_WINDOW)
             .cloned();
-        if let Some(mut known) = known {
-            known.count = known.count.saturating_add(1);
+        if let Some(mut existing) = existing {
+            existing.count = existing.count.saturating_add(1);
             let last = EventSeries {
-                count: known.count,
+                count: existing.count,
                 last_observed_time: MicroTime(Timestamp::now()),
             };
             let change = Patch::Merge(json!({ "series": last }));
-            match api.patch(&known.event, &PatchParams::default(), &change).await {
+            match api.patch(&existing.event, &PatchParams::default(), &change).await {
                 Ok(_) => {
-                    self.note(words, known);
+                    self.remember(key, existing);
                     return Ok(());
                 }
                 // Events live an hour at most, and anyone may delete them: it is told again from the beginning.
@@ -106,34 +106,34 @@ impl Recorder {
                 Err(error) => return Err(error),
             }
         }
-        let event = api.create(&PostParams::default(), &event(happened, &self.instance)).await?;
-        let begun = Series {
+        let event = api.create(&PostParams::default(), &event(data, &self.instance)).await?;
+        let series = Series {
             event: event.name_any(),
             count: 1,
             last: Instant::now(),
         };
-        self.note(words, begun);
+        self.remember(key, series);
         Ok(())
     }
 
-    fn note(&self, words: String, told: Series) {
+    fn remember(&self, key: String, entry: Series) {
         let mut series = self.series.lock();
         let last = Instant::now();
-        series.insert(words, Series { last, ..told });
-        forget(&mut series);
+        series.insert(key, Series { last, ..entry });
+        evict(&mut series);
     }
 }
 
 /// What makes two events the same: the object, and all that is said of it.
-fn words(happened: &Happened) -> String {
-    hash::short(format!("{happened:?}").as_bytes())
+fn series_key(data: &EventData) -> String {
+    hash::short(format!("{data:?}").as_bytes())
 }
 
-fn event(happened: Happened, instance: &str) -> Event {
-    let regarding = happened.regarding;
+fn event(data: EventData, instance: &str) -> Event {
+    let regarding = data.regarding;
     let now = Timestamp::now();
     let mut name = regarding.name.clone().unwrap_or_default();
-    truncate(&mut name, LONGEST_NAME);
+    truncate(&mut name, MAX_NAME_BYTES);
     let name = format!("{}.{:x}", name.trim_end_matches(['.', '-']), now.as_nanosecond());
     Event {
         metadata: ObjectMeta {
@@ -141,14 +141,14 @@ fn event(happened: Happened, instance: &str) -> Event {
             namespace: regarding.namespace.clone(),
             ..ObjectMeta::default()
         },
-        action: Some(happened.action),
-        reason: Some(happened.reason),
-        note: Some(happened.note),
+        action: Some(data.action),
+        reason: Some(data.reason),
+        note: Some(data.note),
         event_time: Some(MicroTime(now)),
         regarding: Some(regarding),
         reporting_controller: Some(MANAGER.to_owned()),
         reporting_instance: Some(instance.to_owned()),
-        type_: Some(match happened.type_ {
+        type_: Some(match data.type_ {
             EventType::Normal => "Normal".to_owned(),
             EventType::Warning => "Warning".to_owned(),
         }),
@@ -157,29 +157,29 @@ fn event(happened: Happened, instance: &str) -> Event {
 }
 
 /// Drops what is over, and the quietest where there are too many.
-fn forget(series: &mut HashMap<String, Series>) {
-    if series.len() <= MOST {
+fn evict(series: &mut HashMap<String, Series>) {
+    if series.len() <= MAX_SERIES {
         return;
     }
-    series.retain(|_, series| series.last.elapsed() < SERIES);
-    while series.len() > MOST {
-        let quietest = series.iter().min_by_key(|(_, series)| series.last).map(|(words, _)| words.clone());
-        let Some(quietest) = quietest else { return };
-        series.remove(&quietest);
+    series.retain(|_, series| series.last.elapsed() < SERIES_WINDOW);
+    while series.len() > MAX_SERIES {
+        let oldest = series.iter().min_by_key(|(_, series)| series.last).map(|(key, _)| key.clone());
+        let Some(oldest) = oldest else { return };
+        series.remove(&oldest);
     }
 }
 
 /// To at most `most` bytes, at the end of a character.
-fn truncate(text: &mut String, most: usize) {
-    text.truncate(text.floor_char_boundary(most));
+fn truncate(text: &mut String, max_bytes: usize) {
+    text.truncate(text.floor_char_boundary(max_bytes));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn happened(name: &str, note: &str) -> Happened {
-        Happened {
+    fn event_data(name: &str, note: &str) -> EventData {
+        EventData {
             regarding: ObjectReference {
                 namespace: Some("apps".to_owned()),
                 name: Some(name.to_owned()),
@@ -193,35 +193,35 @@ mod tests {
     }
 
     #[test]
-    fn other_words_are_another_series() {
-        assert_eq!(words(&happened("a", "b leads")), words(&happened("a", "b leads")));
-        assert_ne!(words(&happened("a", "b leads")), words(&happened("a", "c leads")));
-        assert_ne!(words(&happened("a", "b leads")), words(&happened("b", "b leads")));
+    fn different_note_or_object_starts_a_new_series() {
+        assert_eq!(series_key(&event_data("a", "b leads")), series_key(&event_data("a", "b leads")));
+        assert_ne!(series_key(&event_data("a", "b leads")), series_key(&event_data("a", "c leads")));
+        assert_ne!(series_key(&event_data("a", "b leads")), series_key(&event_data("b", "b leads")));
     }
 
     #[test]
-    fn what_is_remembered_is_bounded_and_the_quietest_goes() {
-        let begun = Instant::now();
+    fn least_recent_series_is_evicted() {
+        let start = Instant::now();
         let mut series = HashMap::new();
-        for number in 0..=MOST {
+        for number in 0..=MAX_SERIES {
             let entry = Series {
                 event: String::new(),
                 count: 1,
-                last: begun + Duration::from_millis(number as u64),
+                last: start + Duration::from_millis(number as u64),
             };
-            series.insert(words(&happened("a", &number.to_string())), entry);
+            series.insert(series_key(&event_data("a", &number.to_string())), entry);
         }
-        forget(&mut series);
-        assert_eq!(series.len(), MOST);
-        assert!(!series.contains_key(&words(&happened("a", "0"))));
+        evict(&mut series);
+        assert_eq!(series.len(), MAX_SERIES);
+        assert!(!series.contains_key(&series_key(&event_data("a", "0"))));
     }
 
     #[test]
-    fn the_api_server_takes_the_longest_name_and_note() {
+    fn name_and_note_are_truncated_to_api_limits() {
         let mut note = "ü".repeat(1_000);
-        truncate(&mut note, LONGEST_NOTE);
+        truncate(&mut note, MAX_NOTE_BYTES);
         assert_eq!(note.len(), 1_000);
-        let event = event(happened(&format!("{}.{}", "a".repeat(199), "b".repeat(53)), "x"), "one");
+        let event = event(event_data(&format!("{}.{}", "a".repeat(199), "b".repeat(53)), "x"), "one");
         let name = event.metadata.name.unwrap();
         assert!(name.len() <= 253 && !name.contains(".."), "{name}");
     }

@@ -16,18 +16,18 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, api::PostParams};
 
-use self::guard::{LeaseGuard, Moment};
+use self::guard::{LeaseGuard, ClockReading};
 use crate::{
     config::{Config, LEASE_SECONDS},
     error::chain,
 };
 
 /// How often the holder renews within the Lease's duration.
-const RENEWALS: u32 = 6;
+const RENEWALS_PER_LEASE: u32 = 6;
 /// How often within it a standby looks, and the holder tries again after a failure. A handover takes the duration and two of these.
-const POLLS: u32 = 24;
+const POLLS_PER_LEASE: u32 = 24;
 /// For how long after the Lease has run out its holder still tries to renew it before it drops its caches.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RENEW_GRACE: Duration = Duration::from_secs(20);
 
 /// Why the Lease is held no longer.
 #[derive(Debug, thiserror::Error)]
@@ -39,17 +39,17 @@ pub enum LeaseError {
 }
 
 /// The Lease, seen from one replica.
-pub struct Holder {
+pub struct LeaderElector {
     api: Api<Lease>,
     name: String,
     identity: String,
     duration: Duration,
-    rival: Option<Rival>,
+    other: Option<OtherHolder>,
 }
 
 /// Another replica's hold on the Lease.
 #[derive(Debug)]
-struct Rival {
+struct OtherHolder {
     identity: String,
     /// None: the Lease was deleted.
     version: Option<String>,
@@ -60,62 +60,62 @@ struct Rival {
 
 enum Attempt {
     /// Held, by a request sent at this moment.
-    Held(Moment),
+    Held(ClockReading),
     HeldBy(String),
 }
 
-impl Holder {
+impl LeaderElector {
     /// `client` must not be guarded.
     pub fn new(client: Client, config: &Config) -> Self {
-        Holder {
+        LeaderElector {
             api: Api::namespaced(client, &config.namespace),
             name: config.lease_name.clone(),
             identity: config.pod_name.clone(),
             duration: config.lease_duration,
-            rival: None,
+            other: None,
         }
     }
 
     /// Resolves when the Lease is held: at once when no replica has it. Calls `answered` whenever the API server has answered.
-    pub async fn acquire(&mut self, answered: impl Fn()) -> LeaseGuard {
-        let mut told = None;
+    pub async fn acquire(&mut self, on_response: impl Fn()) -> LeaseGuard {
+        let mut logged = None;
         loop {
-            let news = match self.attempt(None).await.inspect(|_| answered()) {
-                Ok(Attempt::Held(begun)) => return LeaseGuard::new(self.duration, begun),
+            let outcome = match self.try_acquire(None).await.inspect(|_| on_response()) {
+                Ok(Attempt::Held(sent_at)) => return LeaseGuard::new(self.duration, sent_at),
                 Ok(Attempt::HeldBy(holder)) => Ok(holder),
                 Err(error) => Err(chain(&error)),
             };
-            if told.as_ref() != Some(&news) {
-                match &news {
+            if logged.as_ref() != Some(&outcome) {
+                match &outcome {
                     Ok(holder) => tracing::info!(lease = self.name, holder, "standing by"),
                     Err(error) => tracing::warn!(lease = self.name, error, "cannot acquire the lease"),
                 }
             }
-            told = Some(news);
-            tokio::time::sleep(self.duration / POLLS).await;
+            logged = Some(outcome);
+            tokio::time::sleep(self.duration / POLLS_PER_LEASE).await;
         }
     }
 
     /// Renews until the Lease is lost. While renewals fail the guard stops writes, but the term goes on for a while if no other replica
     /// takes the Lease: listing everything again is the last thing that an overloaded API server needs.
-    pub async fn keep(&mut self, guard: &LeaseGuard) -> LeaseError {
-        let (mut pause, mut renewed) = (self.duration / RENEWALS, Instant::now());
+    pub async fn renew_loop(&mut self, guard: &LeaseGuard) -> LeaseError {
+        let (mut delay, mut renewed) = (self.duration / RENEWALS_PER_LEASE, Instant::now());
         loop {
-            tokio::time::sleep(pause).await;
-            if renewed.elapsed() > self.duration + PATIENCE {
+            tokio::time::sleep(delay).await;
+            if renewed.elapsed() > self.duration + RENEW_GRACE {
                 return LeaseError::Expired;
             }
-            let asked = Instant::now();
-            pause = match self.attempt(Some(guard)).await {
-                Ok(Attempt::Held(begun)) => {
-                    guard.renew(begun);
-                    renewed = asked;
-                    (self.duration / RENEWALS).saturating_sub(asked.elapsed())
+            let start = Instant::now();
+            delay = match self.try_acquire(Some(guard)).await {
+                Ok(Attempt::Held(sent_at)) => {
+                    guard.renew(sent_at);
+                    renewed = start;
+                    (self.duration / RENEWALS_PER_LEASE).saturating_sub(start.elapsed())
                 }
                 Ok(Attempt::HeldBy(holder)) => return LeaseError::Taken { holder },
                 Err(error) => {
                     tracing::warn!(lease = self.name, error = %chain(&error), "cannot renew the lease");
-                    self.duration / POLLS
+                    self.duration / POLLS_PER_LEASE
                 }
             };
         }
@@ -138,12 +138,12 @@ impl Holder {
     }
 
     /// Takes or renews the Lease; otherwise says who has it.
-    async fn attempt(&mut self, term: Option<&LeaseGuard>) -> Result<Attempt, kube::Error> {
+    async fn try_acquire(&mut self, term: Option<&LeaseGuard>) -> Result<Attempt, kube::Error> {
         let stored = self.api.get_opt(&self.name).await?;
         // Counted from after the answer: the rival may have renewed while the question was on its way.
-        self.rival = rival(self.rival.take(), stored.as_ref(), &self.identity, Instant::now());
-        if let Some(rival) = self.rival.as_ref().filter(|rival| rival.since.elapsed() < rival.duration) {
-            return Ok(Attempt::HeldBy(rival.identity.clone()));
+        self.other = other_holder(self.other.take(), stored.as_ref(), &self.identity, Instant::now());
+        if let Some(other) = self.other.as_ref().filter(|other| other.since.elapsed() < other.duration) {
+            return Ok(Attempt::HeldBy(other.identity.clone()));
         }
         let exists = stored.is_some();
         let mut lease = stored.unwrap_or_default();
@@ -164,7 +164,7 @@ impl Holder {
             ..LeaseSpec::default()
         });
         // Counted from before the request: the API server may have stored the renewal long before its answer came.
-        let begun = Moment::now();
+        let sent_at = ClockReading::now();
         // The version that was read goes along: of two replicas that try at once, one is refused.
         let written = match exists {
             true => self.api.replace(&self.name, &PostParams::default(), &lease).await,
@@ -172,8 +172,8 @@ impl Holder {
         };
         match written {
             Ok(_) => {
-                self.rival = None;
-                Ok(Attempt::Held(begun))
+                self.other = None;
+                Ok(Attempt::Held(sent_at))
             }
             Err(kube::Error::Api(status)) if status.code == 409 && !is_mine => Ok(Attempt::HeldBy("another replica".to_owned())),
             Err(error) => Err(error),
@@ -182,19 +182,19 @@ impl Holder {
 }
 
 /// The other replica that may be writing, by the Lease as it is now and by what was seen before.
-fn rival(before: Option<Rival>, lease: Option<&Lease>, own: &str, now: Instant) -> Option<Rival> {
+fn other_holder(before: Option<OtherHolder>, lease: Option<&Lease>, own_identity: &str, now: Instant) -> Option<OtherHolder> {
     let version = lease.and_then(|lease| lease.metadata.resource_version.clone());
     let unchanged = before.as_ref().filter(|before| before.version == version);
     let since = unchanged.map_or(now, |before| before.since);
     let Some(lease) = lease else {
         // The holder of a deleted Lease goes on writing, and makes it again.
-        return before.map(|before| Rival { version, since, ..before });
+        return before.map(|before| OtherHolder { version, since, ..before });
     };
     let spec = lease.spec.as_ref()?;
-    let identity = spec.holder_identity.clone().filter(|holder| !holder.is_empty() && holder != own)?;
+    let identity = spec.holder_identity.clone().filter(|holder| !holder.is_empty() && holder != own_identity)?;
     // The holder writes by its own duration, which may be longer than this replica's.
     let seconds = u64::from(spec.lease_duration_seconds.unwrap_or_default().unsigned_abs());
-    Some(Rival {
+    Some(OtherHolder {
         identity,
         version,
         since,
@@ -212,10 +212,10 @@ mod tests {
     }
 
     #[test]
-    fn a_standby_waits_from_the_last_change_also_when_that_is_a_deletion() {
-        let begun = Instant::now();
-        let at = |seconds| begun + Duration::from_secs(seconds);
-        let mut seen = None;
+    fn standby_waits_from_the_last_change_or_deletion() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut holder = None;
         for (second, stored, since) in [
             (0, None, None),
             (1, Some(lease("other", "1")), Some(1)),
@@ -226,8 +226,8 @@ mod tests {
             (6, Some(lease("", "3")), None),
             (7, Some(lease("me", "4")), None),
         ] {
-            seen = rival(seen, stored.as_ref(), "me", at(second));
-            let free = seen.as_ref().map(|rival| rival.since + rival.duration);
+            holder = other_holder(holder, stored.as_ref(), "me", at(second));
+            let free = holder.as_ref().map(|rival| rival.since + rival.duration);
             assert_eq!(free, since.map(|since| at(since + 15)), "at {second} s");
         }
     }

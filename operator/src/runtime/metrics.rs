@@ -16,8 +16,8 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use self::controller::{ControllerMetrics, Families};
-use super::{locked::Locked, watchdog::Report};
+use self::controller::{ControllerMetrics, ControllerFamilies};
+use super::{locked::Locked, watchdog::WatchdogReport};
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -31,7 +31,7 @@ struct Shared {
     /// What only the active replica knows.
     term: Locked<Registry>,
     requests: Family<Labels, Counter>,
-    controllers: Families,
+    controllers: ControllerFamilies,
 }
 
 impl Default for Metrics {
@@ -41,7 +41,7 @@ impl Default for Metrics {
         registry.register("rest_client_requests", "Requests to the API server", requests.clone());
         registry.register_collector(Box::new(ProcessMetrics));
         Metrics(Arc::new(Shared {
-            controllers: Families::register(&mut registry),
+            controllers: ControllerFamilies::register(&mut registry),
             registry,
             term: Locked::default(),
             requests,
@@ -51,7 +51,7 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Adds what is read at each scrape, until the Lease is lost.
-    pub fn add(&self, collector: Box<dyn Collector>) {
+    pub fn add_collector(&self, collector: Box<dyn Collector>) {
         self.0.term.lock().register_collector(collector);
     }
 
@@ -61,7 +61,7 @@ impl Metrics {
     }
 
     pub fn controller(&self, kind: &str, workers: u16) -> ControllerMetrics {
-        self.0.controllers.of(kind, workers)
+        self.0.controllers.for_kind(kind, workers)
     }
 
     /// `status` none: there was no answer.
@@ -71,9 +71,9 @@ impl Metrics {
         self.0.requests.get_or_create(&labels).inc();
     }
 
-    pub fn scrape(&self, report: &Report, lease: &str) -> String {
+    pub fn scrape(&self, report: &WatchdogReport, lease: &str) -> String {
         let mut text = String::new();
-        for registry in [&reported(report, lease), &self.0.registry, &self.0.term.lock()] {
+        for registry in [&report_registry(report, lease), &self.0.registry, &self.0.term.lock()] {
             // Writing into a `String` does not fail.
             let _ = prometheus_text::encode(&mut text, registry);
         }
@@ -81,8 +81,8 @@ impl Metrics {
     }
 }
 
-fn reported(report: &Report, lease: &str) -> Registry {
-    let [leader, objects, late, latest]: [Family<Labels, Gauge>; 4] = Default::default();
+fn report_registry(report: &WatchdogReport, lease: &str) -> Registry {
+    let [leader, objects, late, max_late]: [Family<Labels, Gauge>; 4] = Default::default();
     leader
         .get_or_create(&vec![("name", lease.to_owned())])
         .set(i64::from(report.active));
@@ -91,44 +91,44 @@ fn reported(report: &Report, lease: &str) -> Registry {
         for (family, value) in [
             (&objects, kind.objects as u64),
             (&late, kind.late as u64),
-            (&latest, kind.latest_seconds),
+            (&max_late, kind.max_late_seconds),
         ] {
             family.get_or_create(&labels).set(i64::try_from(value).unwrap_or(i64::MAX));
         }
     }
     let mut registry = Registry::default();
     registry.register("leader_election_master_status", "1 while this replica holds the lease", leader);
-    let own = registry.sub_registry_with_prefix("kvfleet_operator");
-    own.register("objects", "Objects that there are", objects);
-    own.register(
+    let operator = registry.sub_registry_with_prefix("kvfleet_operator");
+    operator.register("objects", "Objects that there are", objects);
+    operator.register(
         "objects_late",
         "Objects that were not looked at in time; above 0 something is wrong",
         late,
     );
-    own.register("latest_seconds", "By how much the latest object is late, 0 while none is", latest);
+    operator.register("latest_seconds", "By how much the latest object is late, 0 while none is", max_late);
     registry
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::watchdog::Kind;
+    use crate::runtime::watchdog::KindReport;
 
     #[test]
-    fn a_scrape_has_the_names_that_dashboards_ask_for() {
+    fn scrape_has_the_metrics_that_dashboards_use() {
         let metrics = Metrics::default();
         metrics.controller("KvCluster", 8).count_failure();
         metrics.count_request(&Method::GET, Some(StatusCode::OK));
-        let report = Report {
+        let report = WatchdogReport {
             active: true,
-            kinds: vec![Kind {
+            kinds: vec![KindReport {
                 kind: "Tenant",
                 objects: 9,
                 late: 2,
-                latest_seconds: 70,
-                deaf: false,
+                max_late_seconds: 70,
+                list_overdue: false,
             }],
-            named: Vec::new(),
+            late_objects: Vec::new(),
         };
         let text = metrics.scrape(&report, "kvfleet");
         for line in [

@@ -8,23 +8,23 @@ use hyper::Response;
 use kube::client::DynBody;
 
 /// Objects and arrays at this level are emptied. No field that the operator reads is nearly as deep.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// Works chunk by chunk, so also on a watch.
-pub fn bounded(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
-    let mut position = Position::default();
+pub fn limit_depth(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
+    let mut scanner = Scanner::default();
     response
-        .map(|body| -> Box<DynBody> { Box::new(body.map_frame(move |frame| frame.map_data(|chunk| position.blank(chunk.into()).into()))) })
+        .map(|body| -> Box<DynBody> { Box::new(body.map_frame(move |frame| frame.map_data(|chunk| scanner.blank(chunk.into()).into()))) })
 }
 
 #[derive(Default)]
-struct Position {
+struct Scanner {
     depth: usize,
     in_string: bool,
     is_escaped: bool,
 }
 
-impl Position {
+impl Scanner {
     fn blank(&mut self, mut chunk: Vec<u8>) -> Vec<u8> {
         for byte in &mut chunk {
             let before = self.depth;
@@ -36,7 +36,7 @@ impl Position {
                 b'}' | b']' if !self.in_string => self.depth = before.saturating_sub(1),
                 _ => {}
             }
-            if before >= DEEPEST && self.depth >= DEEPEST {
+            if before >= MAX_DEPTH && self.depth >= MAX_DEPTH {
                 *byte = b' ';
             }
         }
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_too_deep_is_lost_wherever_chunks_end() {
+    fn only_deep_values_are_blanked_for_any_chunk_size() {
         let object = |levels| {
             let deep = (0..levels).fold(json!({}), |inner, _| json!({ "k:\"}": inner }));
             json!({ "a": format!("\"{}\\", "{".repeat(200)), "deep": deep, "z": [1] })
@@ -59,13 +59,13 @@ mod tests {
         let text = object(200).to_string();
         serde_json::from_str::<Value>(&text).unwrap_err();
         for size in [1, 7, text.len()] {
-            let mut position = Position::default();
+            let mut scanner = Scanner::default();
             let read: Vec<u8> = text
                 .as_bytes()
                 .chunks(size)
-                .flat_map(|chunk| position.blank(chunk.to_vec()))
+                .flat_map(|chunk| scanner.blank(chunk.to_vec()))
                 .collect();
-            assert_eq!(serde_json::from_slice::<Value>(&read).unwrap(), object(DEEPEST - 2));
+            assert_eq!(serde_json::from_slice::<Value>(&read).unwrap(), object(MAX_DEPTH - 2));
         }
     }
 }

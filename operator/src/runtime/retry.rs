@@ -6,35 +6,35 @@
 use std::time::Duration;
 
 use super::key::Key;
-use crate::error::{Error, Kind, chain};
+use crate::error::{Error, ErrorKind, chain};
 
 /// What passes by itself is worth more than a line for those who debug only after this many failures in a row.
-const PASSING: u32 = 5;
+const QUIET_FAILURES: u32 = 5;
 
 /// When to try again.
-pub fn pause(error: &Error, failures: u32) -> Duration {
+pub fn backoff(error: &Error, failures: u32) -> Duration {
     match error.kind() {
-        Kind::Conflict if failures < PASSING => Duration::from_millis(50),
-        Kind::Conflict | Kind::Transient => Duration::from_millis(100)
+        ErrorKind::Conflict if failures < QUIET_FAILURES => Duration::from_millis(50),
+        ErrorKind::Conflict | ErrorKind::Transient => Duration::from_millis(100)
             .saturating_mul(1 << failures.min(7))
             .min(Duration::from_secs(10)),
-        Kind::Waits => Duration::from_secs(2),
-        Kind::Refused => Duration::from_secs(15),
+        ErrorKind::Pending => Duration::from_secs(2),
+        ErrorKind::Permanent => Duration::from_secs(15),
     }
 }
 
 pub fn log(kind: &str, key: &Key, error: &Error, failures: u32) {
     // Trouble that lasts is told ever more rarely: status has it all the time.
-    if failures > PASSING && !failures.is_power_of_two() {
+    if failures > QUIET_FAILURES && !failures.is_power_of_two() {
         return;
     }
     let (namespace, name) = key;
     let error_kind = error.kind();
     let error = chain(error);
     match error_kind {
-        Kind::Refused => tracing::warn!(kind, namespace, name, error, "a person has to act"),
-        Kind::Conflict | Kind::Transient if failures < PASSING => tracing::debug!(kind, namespace, name, error, "tries again"),
-        Kind::Waits if failures < PASSING => tracing::debug!(kind, namespace, name, error, "waits"),
-        Kind::Conflict | Kind::Transient | Kind::Waits => tracing::warn!(kind, namespace, name, failures, error, "not reconciled yet"),
+        ErrorKind::Permanent => tracing::warn!(kind, namespace, name, error, "a person has to act"),
+        ErrorKind::Conflict | ErrorKind::Transient if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "tries again"),
+        ErrorKind::Pending if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "waits"),
+        ErrorKind::Conflict | ErrorKind::Transient | ErrorKind::Pending => tracing::warn!(kind, namespace, name, failures, error, "not reconciled yet"),
     }
 }

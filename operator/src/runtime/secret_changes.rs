@@ -12,21 +12,21 @@ use tokio::sync::Notify;
 use super::{key::Key, locked::Locked};
 
 /// Even what has not changed is read again after this: certificates age.
-const LONGEST: Duration = Duration::from_secs(3_600);
+const MAX_AGE: Duration = Duration::from_secs(3_600);
 
 #[derive(Default)]
 pub struct SecretChanges {
-    namespaces: Locked<HashMap<String, Watched>>,
+    namespaces: Locked<HashMap<String, WatchState>>,
     /// Those of them whose watch has yet to be opened.
-    wanted: Locked<Vec<String>>,
+    pending: Locked<Vec<String>>,
     wake: Notify,
 }
 
 #[derive(Default)]
-struct Watched {
+struct WatchState {
     /// Since when the watch has missed nothing; none before its first list.
     since: Option<Instant>,
-    /// By cluster, when one of its Secrets changed last, if that was within [`LONGEST`].
+    /// By cluster, when one of its Secrets changed last, if that was within [`MAX_AGE`].
     changed: HashMap<String, Instant>,
 }
 
@@ -35,18 +35,18 @@ impl SecretChanges {
     pub fn watch(&self, namespace: &str) {
         let mut namespaces = self.namespaces.lock();
         if !namespaces.contains_key(namespace) {
-            namespaces.insert(namespace.to_owned(), Watched::default());
-            self.wanted.lock().push(namespace.to_owned());
+            namespaces.insert(namespace.to_owned(), WatchState::default());
+            self.pending.lock().push(namespace.to_owned());
             self.wake.notify_one();
         }
     }
 
     /// Whether a read that began at `read` still holds. Where no watch vouches for it, it holds for `unwatched`.
-    pub fn is_current(&self, (namespace, cluster): &Key, read: Instant, unwatched: Duration) -> bool {
+    pub fn is_current(&self, (namespace, cluster): &Key, read_at: Instant, unwatched_ttl: Duration) -> bool {
         match self.namespaces.lock().get(namespace) {
-            Some(watched) if watched.changed.get(cluster).is_some_and(|changed| *changed >= read) => false,
-            Some(watched) if watched.since.is_some_and(|since| since <= read) => read.elapsed() < LONGEST,
-            _ => read.elapsed() < unwatched,
+            Some(state) if state.changed.get(cluster).is_some_and(|changed| *changed >= read_at) => false,
+            Some(state) if state.since.is_some_and(|since| since <= read_at) => read_at.elapsed() < MAX_AGE,
+            _ => read_at.elapsed() < unwatched_ttl,
         }
     }
 
@@ -54,9 +54,9 @@ impl SecretChanges {
         self.namespaces.lock().len()
     }
 
-    pub(super) async fn next_wanted(&self) -> String {
+    pub(super) async fn next_pending(&self) -> String {
         loop {
-            if let Some(namespace) = self.wanted.lock().pop() {
+            if let Some(namespace) = self.pending.lock().pop() {
                 return namespace;
             }
             self.wake.notified().await;
@@ -64,21 +64,21 @@ impl SecretChanges {
     }
 
     /// The watch vouches for nothing that was read until now.
-    pub(super) fn begin_again(&self, namespace: &str) {
-        if let Some(watched) = self.namespaces.lock().get_mut(namespace) {
-            watched.since = Some(Instant::now());
+    pub(super) fn reset(&self, namespace: &str) {
+        if let Some(state) = self.namespaces.lock().get_mut(namespace) {
+            state.since = Some(Instant::now());
         }
     }
 
-    pub(super) fn note(&self, (namespace, cluster): &Key) {
-        if let Some(watched) = self.namespaces.lock().get_mut(namespace) {
+    pub(super) fn record_change(&self, (namespace, cluster): &Key) {
+        if let Some(state) = self.namespaces.lock().get_mut(namespace) {
             let now = Instant::now();
-            watched.changed.retain(|_, changed| now.duration_since(*changed) < LONGEST);
-            watched.changed.insert(cluster.clone(), now);
+            state.changed.retain(|_, changed| now.duration_since(*changed) < MAX_AGE);
+            state.changed.insert(cluster.clone(), now);
         }
     }
 
-    pub(super) fn forget(&self, namespace: &str) {
+    pub(super) fn remove(&self, namespace: &str) {
         self.namespaces.lock().remove(namespace);
     }
 }
@@ -88,17 +88,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_holds_until_a_secret_changes_or_the_watch_breaks() {
+    fn read_is_current_until_a_change_or_watch_reset() {
         let changes = SecretChanges::default();
         let [prod, other] = ["prod", "other"].map(|name| ("apps".to_owned(), name.to_owned()));
         changes.watch("apps");
         assert!(!changes.is_current(&prod, Instant::now(), Duration::ZERO), "nothing is listed yet");
-        changes.begin_again("apps");
-        let read = Instant::now();
-        changes.note(&prod);
-        assert!(!changes.is_current(&prod, read, LONGEST));
-        assert!(changes.is_current(&other, read, Duration::ZERO));
-        changes.begin_again("apps");
-        assert!(!changes.is_current(&other, read, Duration::ZERO));
+        changes.reset("apps");
+        let read_at = Instant::now();
+        changes.record_change(&prod);
+        assert!(!changes.is_current(&prod, read_at, MAX_AGE));
+        assert!(changes.is_current(&other, read_at, Duration::ZERO));
+        changes.reset("apps");
+        assert!(!changes.is_current(&other, read_at, Duration::ZERO));
     }
 }

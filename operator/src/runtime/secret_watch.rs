@@ -3,7 +3,7 @@
 //! In: namespaces as they come to hold a KvCluster or a Tenant, because the operator may see Secrets nowhere else. Out: their owners, to be
 //! looked at. One watch serves both kinds, since each costs a connection. Absent: data: only metadata is sent, and none of it is kept.
 
-mod turns;
+mod stagger;
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use k8s_openapi::api::core::v1::Secret;
@@ -21,7 +21,7 @@ use super::{
 };
 
 /// What is told of the Secrets of Tenants.
-pub trait Credentials: Sync {
+pub trait CredentialsHandler: Sync {
     /// Any of them may have changed or gone while it was not watched.
     fn listed(&self, namespace: &str);
     fn changed(&self, namespace: &str, secret: &PartialObjectMeta<Secret>);
@@ -30,18 +30,18 @@ pub trait Credentials: Sync {
 }
 
 /// Watches for as long as it is polled.
-pub async fn run(context: &Context, credentials: &impl Credentials) {
-    let client = turns::in_turns(context.client.clone(), context.secrets.clone());
+pub async fn run(context: &Context, handler: &impl CredentialsHandler) {
+    let client = stagger::wrap(context.client.clone(), context.secrets.clone());
     let mut watches = FuturesUnordered::new();
     loop {
         tokio::select! {
-            namespace = context.secrets.next_wanted() => watches.push(follow(context, client.clone(), credentials, namespace)),
+            namespace = context.secrets.next_pending() => watches.push(watch_namespace(context, client.clone(), handler, namespace)),
             Some(()) = watches.next() => {}
         }
     }
 }
 
-async fn follow(context: &Context, client: Client, credentials: &impl Credentials, namespace: String) {
+async fn watch_namespace(context: &Context, client: Client, handler: &impl CredentialsHandler, namespace: String) {
     let api: Api<PartialObjectMeta<Secret>> = Api::namespaced(client, &namespace);
     let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER}"));
     let mut events = watch::events(api, ours).boxed();
@@ -49,29 +49,29 @@ async fn follow(context: &Context, client: Client, credentials: &impl Credential
         match event {
             Ok(Event::Init | Event::InitApply(_)) => {}
             Ok(Event::InitDone) => {
-                context.secrets.begin_again(&namespace);
+                context.secrets.reset(&namespace);
                 for cluster in context.caches.clusters(&namespace) {
                     trigger(context, &key(&*cluster));
                 }
-                credentials.listed(&namespace);
+                handler.listed(&namespace);
             }
             Ok(Event::Apply(secret) | Event::Delete(secret)) => match cluster_of(&secret) {
                 Some(cluster) => trigger(context, &cluster),
-                None => credentials.changed(&namespace, &secret),
+                None => handler.changed(&namespace, &secret),
             },
             // The right has gone with the last of them.
             Err(_) if !context.caches.has_tenants_in(&namespace) && context.caches.clusters(&namespace).is_empty() => break,
             // Among others while a new RoleBinding has not reached the authorizer.
             Err(error) => {
-                context.secrets.begin_again(&namespace);
+                context.secrets.reset(&namespace);
                 tracing::debug!(namespace, error = %crate::error::chain(&error), "the watch of Secrets is begun again");
                 if is_forbidden(&error) && context.caches.has_tenants_in(&namespace) {
-                    Box::pin(credentials.forbidden(&namespace)).await;
+                    Box::pin(handler.forbidden(&namespace)).await;
                 }
             }
         }
     }
-    context.secrets.forget(&namespace);
+    context.secrets.remove(&namespace);
 }
 
 /// The KvCluster whose Secret this is: by its controller or, where an edit took that away, by its labels.
@@ -86,7 +86,7 @@ fn cluster_of(secret: &PartialObjectMeta<Secret>) -> Option<Key> {
 
 fn trigger(context: &Context, cluster: &Key) {
     if context.caches.cluster(cluster).is_some() {
-        context.secrets.note(cluster);
+        context.secrets.record_change(cluster);
         context.triggers.cluster(reference(cluster));
     }
 }

@@ -14,25 +14,25 @@ use kube::{Resource, ResourceExt};
 use super::{caches::Caches, locked::Locked};
 
 /// How long objects are left alone after the first refusal. Those that outlast it are followed again, and retried at this pace.
-pub const REST: Duration = Duration::from_secs(15);
+pub const PAUSE: Duration = Duration::from_secs(15);
 /// A namespace that takes longer is found out again.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const ENTRY_TTL: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
-pub struct Terminating {
-    namespaces: Locked<HashMap<String, Refusal>>,
+pub struct TerminatingNamespaces {
+    namespaces: Locked<HashMap<String, Rejection>>,
 }
 
-struct Refusal {
+struct Rejection {
     at: Instant,
     /// When its newest object was made. A later one is in a new namespace of the same name.
     newest: Option<Time>,
 }
 
-impl Terminating {
+impl TerminatingNamespaces {
     /// The API server has said that the namespace of this object is being deleted.
-    pub fn note(&self, object: &impl Resource, caches: &Caches, at: Instant) {
-        if self.holds(object) {
+    pub fn record(&self, object: &impl Resource, caches: &Caches, at: Instant) {
+        if self.contains(object) {
             return;
         }
         let namespace = object.namespace().unwrap_or_default();
@@ -40,26 +40,26 @@ impl Terminating {
         let tenants = caches.tenants_in(&namespace).into_iter().map(|tenant| tenant.creation_timestamp());
         let newest = clusters.chain(tenants).fold(object.creation_timestamp(), Ord::max);
         tracing::info!(namespace, "is being deleted: nothing can be made there any more");
-        self.namespaces.lock().insert(namespace, Refusal { at, newest });
+        self.namespaces.lock().insert(namespace, Rejection { at, newest });
     }
 
-    pub fn holds(&self, object: &impl Resource) -> bool {
+    pub fn contains(&self, object: &impl Resource) -> bool {
         self.since(object).is_some()
     }
 
     /// How much longer an object is left alone. One that is deleted is not: the namespace waits for its finalizer.
-    pub fn rest(&self, object: &impl Resource, now: Instant) -> Option<Duration> {
+    pub fn remaining_pause(&self, object: &impl Resource, now: Instant) -> Option<Duration> {
         let since = self.since(object).filter(|_| object.meta().deletion_timestamp.is_none())?;
-        (since + REST).checked_duration_since(now)
+        (since + PAUSE).checked_duration_since(now)
     }
 
-    pub fn tidy(&self) {
-        self.namespaces.lock().retain(|_, refusal| refusal.at.elapsed() < REMEMBERED);
+    pub fn prune(&self) {
+        self.namespaces.lock().retain(|_, rejection| rejection.at.elapsed() < ENTRY_TTL);
     }
 
     fn since(&self, object: &impl Resource) -> Option<Instant> {
         let namespaces = self.namespaces.lock();
-        let refusal = namespaces.get(object.meta().namespace.as_ref()?)?;
-        (object.creation_timestamp() <= refusal.newest).then_some(refusal.at)
+        let rejection = namespaces.get(object.meta().namespace.as_ref()?)?;
+        (object.creation_timestamp() <= rejection.newest).then_some(rejection.at)
     }
 }

@@ -8,16 +8,16 @@ use serde_json::Value;
 use super::{
     caches::{Caches, scope::Scope},
     context::Context,
-    lease::guard::{LeaseGuard, Moment},
+    lease::guard::{LeaseGuard, ClockReading},
     metrics::Metrics,
     triggers,
     watchdog::Watchdog,
 };
 
 /// `answer` gives the code and the body for a path. The caches stay empty.
-pub(crate) fn context(answer: impl Fn(&str) -> (u16, Value) + Send + 'static) -> Arc<Context> {
+pub(crate) fn context(handler: impl Fn(&str) -> (u16, Value) + Send + 'static) -> Arc<Context> {
     let server = tower::service_fn(move |request: hyper::Request<Body>| {
-        let (code, body) = answer(request.uri().path());
+        let (code, body) = handler(request.uri().path());
         std::future::ready(
             hyper::Response::builder()
                 .status(code)
@@ -28,7 +28,7 @@ pub(crate) fn context(answer: impl Fn(&str) -> (u16, Value) + Send + 'static) ->
     let (triggers, _) = triggers::open(&[]);
     let (caches, _) = Caches::open(&client, vec![Scope::All], &triggers);
     let config = crate::cluster::fixtures::config();
-    let guard = LeaseGuard::new(config.lease_duration, Moment::now());
+    let guard = LeaseGuard::new(config.lease_duration, ClockReading::now());
     Arc::new(Context::new(
         client,
         config,

@@ -21,14 +21,14 @@ use serde::de::DeserializeOwned;
 use crate::error::chain;
 
 /// The API server ends a watch after this, and it is resumed without a list. One that is silent 5 s longer has a dead connection.
-const WATCH_SECONDS: u32 = 20;
+const WATCH_TIMEOUT_SECONDS: u32 = 20;
 /// A page is in memory untrimmed, as text and as objects.
-const PAGE: u32 = 100;
-const SHORTEST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const PAGE_SIZE: u32 = 100;
+const MIN_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 pub fn config() -> watcher::Config {
-    watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
+    watcher::Config::default().timeout(WATCH_TIMEOUT_SECONDS).page_size(PAGE_SIZE)
 }
 
 /// Never ends. After an error it pauses and goes on.
@@ -36,28 +36,28 @@ pub fn events<K>(api: Api<K>, config: watcher::Config) -> impl Stream<Item = wat
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    watcher::watcher(api, config).backoff(Pauses(None))
+    watcher::watcher(api, config).backoff(WatchBackoff(None))
 }
 
-pub fn log_break<K: Resource<DynamicType = ()>>(error: &watcher::Error) {
+pub fn log_error<K: Resource<DynamicType = ()>>(error: &watcher::Error) {
     tracing::warn!(kind = %K::kind(&()), error = %chain(error), "a watch broke and is begun again");
 }
 
 /// The last pause, and when it began.
-struct Pauses(Option<(Duration, Instant)>);
+struct WatchBackoff(Option<(Duration, Instant)>);
 
-impl Iterator for Pauses {
+impl Iterator for WatchBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
-        let recent = self.0.filter(|(_, at)| at.elapsed() < LONGEST_PAUSE * 4);
-        let pause = recent.map_or(SHORTEST_PAUSE, |(last, _)| LONGEST_PAUSE.min(last * 2));
-        self.0 = Some((pause, Instant::now()));
-        Some(pause)
+        let recent = self.0.filter(|(_, at)| at.elapsed() < MAX_BACKOFF * 4);
+        let delay = recent.map_or(MIN_BACKOFF, |(last, _)| MAX_BACKOFF.min(last * 2));
+        self.0 = Some((delay, Instant::now()));
+        Some(delay)
     }
 }
 
-impl Backoff for Pauses {
+impl Backoff for WatchBackoff {
     /// Only time resets it: a list that fails also begins with an event, which counts as a success.
     fn reset(&mut self) {}
 }

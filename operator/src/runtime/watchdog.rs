@@ -1,7 +1,7 @@
 //! Whether every object is looked at in time. A watch that went deaf, a reconciliation that hangs, a controller that never started: each
 //! leaves an object alone without an error anywhere, and its status goes on saying what was true once.
 //!
-//! In: the objects that there are, and the beginning and end of each look. Out: a [`Report`] for `/readyz`, `/metrics` and the log. Absent:
+//! In: the objects that there are, and the beginning and end of each look. Out: a [`WatchdogReport`] for `/readyz`, `/metrics` and the log. Absent:
 //! members: a look that found nothing good is a look, so the report does not depend on any of them; and any cure. The liveness probe does
 //! not ask here: what made one object late may make it late again after a restart, and the others are served meanwhile.
 
@@ -14,15 +14,15 @@ use std::{
 use super::{key::Key, locked::Locked};
 
 /// How long after it was due a look is late. Longer than the longest honest look, in which every member of a group is asked in vain.
-pub const MARGIN: Duration = Duration::from_secs(60);
+pub const LATE_AFTER: Duration = Duration::from_secs(60);
 /// How often the objects that there are are compared with the looks.
-const PERIOD: Duration = Duration::from_secs(15);
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// How many late objects are named; the rest is counted.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// An object that there is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct CachedObject {
     pub key: Key,
     pub generation: i64,
 }
@@ -37,24 +37,24 @@ pub struct Watchdog {
 struct Shared {
     /// Since when this replica is the active one.
     active: Option<Instant>,
-    parts: Vec<Arc<Looks>>,
+    trackers: Vec<Arc<ReconcileTracker>>,
 }
 
 /// The looks of one controller. One entry for each object that there is, some hundred bytes.
-pub struct Looks {
+pub struct ReconcileTracker {
     kind: &'static str,
-    known: Box<dyn Fn() -> Option<Vec<Known>> + Send + Sync>,
+    list: Box<dyn Fn() -> Option<Vec<CachedObject>> + Send + Sync>,
     state: Locked<State>,
 }
 
 #[derive(Default)]
 struct State {
-    looks: HashMap<Key, Look>,
+    objects: HashMap<Key, Progress>,
 }
 
 /// What is known of the looks at one object.
 #[derive(Clone, Debug, Default)]
-struct Look {
+struct Progress {
     /// The generation that was looked at last; none before the first look.
     generation: Option<i64>,
     /// Since when it is being looked at.
@@ -62,30 +62,30 @@ struct Look {
     /// When it is to be looked at again; none: when it changes.
     due: Option<Instant>,
     /// Since when there is a generation that was not looked at.
-    unseen: Option<Instant>,
+    changed: Option<Instant>,
 }
 
 /// What there is to tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct WatchdogReport {
     /// Whether this replica is the active one. A standby looks at nothing and owes nothing.
     pub active: bool,
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<KindReport>,
     /// The latest first, at most five, `KvCluster apps/prod (70 s)`.
-    pub named: Vec<String>,
+    pub late_objects: Vec<String>,
 }
 
 /// The objects of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kind {
+pub struct KindReport {
     pub kind: &'static str,
     pub objects: usize,
     /// How many of them are late.
     pub late: usize,
     /// By how much the latest is, seconds after it was due.
-    pub latest_seconds: u64,
+    pub max_late_seconds: u64,
     /// Whether the API server's list has not come in time, so that nothing is known.
-    pub deaf: bool,
+    pub list_overdue: bool,
 }
 
 impl Watchdog {
@@ -100,53 +100,53 @@ impl Watchdog {
     }
 
     /// The looks of one more controller. `known` answers with what there is; none until every list has come that a look needs.
-    pub fn add(&self, kind: &'static str, known: impl Fn() -> Option<Vec<Known>> + Send + Sync + 'static) -> Arc<Looks> {
-        let looks = Arc::new(Looks {
+    pub fn register(&self, kind: &'static str, list: impl Fn() -> Option<Vec<CachedObject>> + Send + Sync + 'static) -> Arc<ReconcileTracker> {
+        let tracker = Arc::new(ReconcileTracker {
             kind,
-            known: Box::new(known),
+            list: Box::new(list),
             state: Locked::default(),
         });
-        self.shared.lock().parts.push(looks.clone());
-        looks
+        self.shared.lock().trackers.push(tracker.clone());
+        tracker
     }
 
     /// What there is to tell.
-    pub fn report(&self, now: Instant) -> Report {
-        let (active, parts) = {
+    pub fn report(&self, now: Instant) -> WatchdogReport {
+        let (active, trackers) = {
             let shared = self.shared.lock();
-            (shared.active, shared.parts.clone())
+            (shared.active, shared.trackers.clone())
         };
-        let Some(active) = active else { return Report::default() };
+        let Some(active) = active else { return WatchdogReport::default() };
         let mut late = Vec::new();
-        let kinds = parts.iter().map(|part| part.assess(active, now, &mut late)).collect();
+        let kinds = trackers.iter().map(|tracker| tracker.assess(active, now, &mut late)).collect();
         late.sort_by(|one: &(Duration, String), other| other.cmp(one));
-        late.truncate(NAMED);
-        let named = late.into_iter().map(|(by, name)| format!("{name} ({} s)", by.as_secs()));
-        Report {
+        late.truncate(MAX_LISTED);
+        let late_objects = late.into_iter().map(|(delay, name)| format!("{name} ({} s)", delay.as_secs()));
+        WatchdogReport {
             active: true,
             kinds,
-            named: named.collect(),
+            late_objects: late_objects.collect(),
         }
     }
 
     /// Compares and tells, for as long as it is polled. A line when something becomes late, again each minute, and one when nothing is.
     pub async fn run(&self) {
-        let mut told: Option<Instant> = None;
+        let mut logged_at: Option<Instant> = None;
         loop {
-            tokio::time::sleep(PERIOD).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             let now = Instant::now();
-            match (self.report(now).trouble(), told) {
-                (Some(trouble), None) => {
-                    tracing::warn!("{trouble}");
-                    told = Some(now);
+            match (self.report(now).problem(), logged_at) {
+                (Some(problem), None) => {
+                    tracing::warn!("{problem}");
+                    logged_at = Some(now);
                 }
-                (Some(trouble), Some(at)) if now.duration_since(at) >= MARGIN => {
-                    tracing::warn!("{trouble}");
-                    told = Some(now);
+                (Some(problem), Some(at)) if now.duration_since(at) >= LATE_AFTER => {
+                    tracing::warn!("{problem}");
+                    logged_at = Some(now);
                 }
                 (None, Some(_)) => {
                     tracing::info!("every object is looked at in time again");
-                    told = None;
+                    logged_at = None;
                 }
                 (Some(_), Some(_)) | (None, None) => {}
             }
@@ -154,90 +154,90 @@ impl Watchdog {
     }
 }
 
-impl Report {
+impl WatchdogReport {
     /// What a person should know; none while all is well.
-    pub fn trouble(&self) -> Option<String> {
-        let deaf = self.kinds.iter().filter(|kind| kind.deaf).map(|kind| {
+    pub fn problem(&self) -> Option<String> {
+        let list_overdue = self.kinds.iter().filter(|kind| kind.list_overdue).map(|kind| {
             let kind = kind.kind;
             format!("the list of every {kind} has not come from the API server: look for refused watches in this log")
         });
         let late: usize = self.kinds.iter().map(|kind| kind.late).sum();
-        let mut parts: Vec<String> = deaf.collect();
+        let mut problems: Vec<String> = list_overdue.collect();
         if late > 0 {
-            let rest = late - self.named.len();
+            let rest = late - self.late_objects.len();
             let rest = if rest > 0 { format!(" and {rest} more") } else { String::new() };
-            parts.push(format!(
+            problems.push(format!(
                 "not looked at in time: {}{rest}: if this stays, delete the operator's pod and report it with this log",
-                self.named.join(", ")
+                self.late_objects.join(", ")
             ));
         }
-        (!parts.is_empty()).then(|| parts.join("; "))
+        (!problems.is_empty()).then(|| problems.join("; "))
     }
 }
 
-impl Looks {
+impl ReconcileTracker {
     /// A look begins.
     pub fn begin(&self, key: Key, generation: i64, now: Instant) {
-        *self.state.lock().looks.entry(key).or_default() = Look {
+        *self.state.lock().objects.entry(key).or_default() = Progress {
             generation: Some(generation),
             running: Some(now),
             due: None,
-            unseen: None,
+            changed: None,
         };
     }
 
     /// It has ended; `again` says when the next one is due, none: when the object changes.
-    pub fn end(&self, key: &Key, again: Option<Duration>, now: Instant) {
+    pub fn end(&self, key: &Key, requeue_after: Option<Duration>, now: Instant) {
         let mut state = self.state.lock();
-        if let Some(look) = state.looks.get_mut(key) {
-            look.running = None;
-            look.due = again.map(|again| now + again);
+        if let Some(progress) = state.objects.get_mut(key) {
+            progress.running = None;
+            progress.due = requeue_after.map(|requeue_after| now + requeue_after);
         }
     }
 
     /// Compares with what there is, and adds what is late.
-    fn assess(&self, active: Instant, now: Instant, late: &mut Vec<(Duration, String)>) -> Kind {
-        let known = (self.known)();
-        let deaf = known.is_none() && now.duration_since(active) > MARGIN;
-        let known = known.unwrap_or_default();
+    fn assess(&self, active: Instant, now: Instant, late: &mut Vec<(Duration, String)>) -> KindReport {
+        let cached = (self.list)();
+        let list_overdue = cached.is_none() && now.duration_since(active) > LATE_AFTER;
+        let cached = cached.unwrap_or_default();
         let mut state = self.state.lock();
-        let there: HashSet<&Key> = known.iter().map(|known| &known.key).collect();
-        state.looks.retain(|key, _| there.contains(key));
-        let mut kind = Kind {
+        let keys: HashSet<&Key> = cached.iter().map(|cached| &cached.key).collect();
+        state.objects.retain(|key, _| keys.contains(key));
+        let mut kind = KindReport {
             kind: self.kind,
-            objects: known.len(),
+            objects: cached.len(),
             late: 0,
-            latest_seconds: 0,
-            deaf,
+            max_late_seconds: 0,
+            list_overdue,
         };
-        for Known { key, generation } in known {
-            let look = state.looks.entry(key.clone()).or_default();
-            look.compare(generation, now);
-            if let Some(by) = look.late(now) {
+        for CachedObject { key, generation } in cached {
+            let progress = state.objects.entry(key.clone()).or_default();
+            progress.observe(generation, now);
+            if let Some(delay) = progress.overdue_by(now) {
                 kind.late += 1;
-                kind.latest_seconds = kind.latest_seconds.max(by.as_secs());
+                kind.max_late_seconds = kind.max_late_seconds.max(delay.as_secs());
                 let (namespace, name) = key;
-                late.push((by, format!("{} {namespace}/{name}", self.kind)));
+                late.push((delay, format!("{} {namespace}/{name}", self.kind)));
             }
         }
         kind
     }
 }
 
-impl Look {
-    fn compare(&mut self, generation: i64, now: Instant) {
+impl Progress {
+    fn observe(&mut self, generation: i64, now: Instant) {
         if self.generation == Some(generation) {
-            self.unseen = None;
+            self.changed = None;
         } else {
-            self.unseen.get_or_insert(now);
+            self.changed.get_or_insert(now);
         }
     }
 
     /// By how much it is late, if it is.
-    fn late(&self, now: Instant) -> Option<Duration> {
-        let since = [self.running, self.due, self.unseen].into_iter().flatten().min()?;
-        let by = now.saturating_duration_since(since);
-        (by > MARGIN).then_some(by)
+    fn overdue_by(&self, now: Instant) -> Option<Duration> {
+        let since = [self.running, self.due, self.changed].into_iter().flatten().min()?;
+        let delay = now.saturating_duration_since(since);
+        (delay > LATE_AFTER).then_some(delay)
     }
 }
 
@@ -256,99 +256,99 @@ mod tests {
         ("apps".to_owned(), name.to_owned())
     }
 
-    fn known(names: &[&str], generation: i64) -> Vec<Known> {
-        let known = |name: &&str| Known {
+    fn objects(names: &[&str], generation: i64) -> Vec<CachedObject> {
+        let object = |name: &&str| CachedObject {
             key: key(name),
             generation,
         };
-        names.iter().map(known).collect()
+        names.iter().map(object).collect()
     }
 
-    struct Bench {
+    struct Fixture {
         watchdog: Watchdog,
-        looks: Arc<Looks>,
-        there: Arc<Mutex<Vec<Known>>>,
-        begun: Instant,
+        tracker: Arc<ReconcileTracker>,
+        cache: Arc<Mutex<Vec<CachedObject>>>,
+        start: Instant,
     }
 
-    fn bench(there: Vec<Known>) -> Bench {
-        let there = Arc::new(Mutex::new(there));
+    fn fixture(cache: Vec<CachedObject>) -> Fixture {
+        let cache = Arc::new(Mutex::new(cache));
         let watchdog = Watchdog::default();
-        let begun = Instant::now();
-        watchdog.activate(begun);
-        let answer = there.clone();
-        let looks = watchdog.add("KvCluster", move || Some(answer.lock().unwrap().clone()));
-        Bench {
+        let start = Instant::now();
+        watchdog.activate(start);
+        let source = cache.clone();
+        let tracker = watchdog.register("KvCluster", move || Some(source.lock().unwrap().clone()));
+        Fixture {
             watchdog,
-            looks,
-            there,
-            begun,
+            tracker,
+            cache,
+            start,
         }
     }
 
-    impl Bench {
-        fn trouble(&self, seconds: u32) -> Option<String> {
-            self.watchdog.report(self.begun + SECOND * seconds).trouble()
+    impl Fixture {
+        fn problem(&self, seconds: u32) -> Option<String> {
+            self.watchdog.report(self.start + SECOND * seconds).problem()
         }
 
-        fn look(&self, name: &str, generation: i64, seconds: u32, again: Option<Duration>) {
-            let at = self.begun + SECOND * seconds;
-            self.looks.begin(key(name), generation, at);
-            self.looks.end(&key(name), again, at);
+        fn reconcile(&self, name: &str, generation: i64, seconds: u32, requeue_after: Option<Duration>) {
+            let at = self.start + SECOND * seconds;
+            self.tracker.begin(key(name), generation, at);
+            self.tracker.end(&key(name), requeue_after, at);
         }
     }
 
     #[test]
-    fn what_is_never_looked_at_is_named_and_the_rest_counted() {
-        let bench = bench(known(&["a", "b", "c", "d", "e", "f", "g", "seen"], 1));
-        assert_eq!(bench.trouble(0), None);
-        bench.look("seen", 1, 0, Some(2 * SECOND));
-        bench.look("seen", 1, 59, Some(2 * SECOND));
-        assert_eq!(bench.trouble(60), None);
-        let trouble = bench.trouble(61).unwrap();
+    fn report_lists_five_late_objects_and_counts_the_rest() {
+        let fixture = fixture(objects(&["a", "b", "c", "d", "e", "f", "g", "seen"], 1));
+        assert_eq!(fixture.problem(0), None);
+        fixture.reconcile("seen", 1, 0, Some(2 * SECOND));
+        fixture.reconcile("seen", 1, 59, Some(2 * SECOND));
+        assert_eq!(fixture.problem(60), None);
+        let problem = fixture.problem(61).unwrap();
         assert!(
-            trouble.contains("KvCluster apps/c (61 s)") && trouble.contains("and 2 more"),
-            "{trouble}"
+            problem.contains("KvCluster apps/c (61 s)") && problem.contains("and 2 more"),
+            "{problem}"
         );
-        assert!(!trouble.contains("seen"), "{trouble}");
-        let kind = &bench.watchdog.report(bench.begun + 61 * SECOND).kinds[0];
-        assert_eq!((kind.objects, kind.late, kind.latest_seconds), (8, 7, 61));
+        assert!(!problem.contains("seen"), "{problem}");
+        let kind = &fixture.watchdog.report(fixture.start + 61 * SECOND).kinds[0];
+        assert_eq!((kind.objects, kind.late, kind.max_late_seconds), (8, 7, 61));
     }
 
     #[test]
-    fn a_look_is_late_when_it_was_due_or_hangs_or_the_object_has_changed() {
-        let bench = bench(known(&["a"], 1));
+    fn missed_timer_missed_change_and_hang_are_late() {
+        let fixture = fixture(objects(&["a"], 1));
         // Due 15 s after the look.
-        bench.look("a", 1, 0, Some(15 * SECOND));
-        assert_eq!(bench.trouble(75), None);
-        assert!(bench.trouble(76).is_some());
+        fixture.reconcile("a", 1, 0, Some(15 * SECOND));
+        assert_eq!(fixture.problem(75), None);
+        assert!(fixture.problem(76).is_some());
         // Never due again: late only once it has changed.
-        bench.look("a", 1, 80, None);
-        assert_eq!(bench.trouble(10_000), None);
-        *bench.there.lock().unwrap() = known(&["a"], 2);
-        assert_eq!(bench.trouble(10_001), None, "the change was seen now");
-        assert!(bench.trouble(10_062).is_some());
+        fixture.reconcile("a", 1, 80, None);
+        assert_eq!(fixture.problem(10_000), None);
+        *fixture.cache.lock().unwrap() = objects(&["a"], 2);
+        assert_eq!(fixture.problem(10_001), None, "the change was seen now");
+        assert!(fixture.problem(10_062).is_some());
         // Being looked at is no excuse.
-        bench.looks.begin(key("a"), 2, bench.begun + 20_000 * SECOND);
-        assert_eq!(bench.trouble(20_060), None);
-        assert!(bench.trouble(20_061).unwrap().contains("apps/a"));
+        fixture.tracker.begin(key("a"), 2, fixture.start + 20_000 * SECOND);
+        assert_eq!(fixture.problem(20_060), None);
+        assert!(fixture.problem(20_061).unwrap().contains("apps/a"));
         // What is gone owes nothing.
-        bench.there.lock().unwrap().clear();
-        assert_eq!(bench.trouble(20_062), None);
+        fixture.cache.lock().unwrap().clear();
+        assert_eq!(fixture.problem(20_062), None);
     }
 
     #[test]
-    fn a_list_that_never_comes_is_told_and_a_standby_owes_nothing() {
+    fn missing_list_is_reported_only_while_active() {
         let watchdog = Watchdog::default();
         let listed = Arc::new(AtomicBool::new(false));
-        let has_come = listed.clone();
-        watchdog.add("Tenant", move || has_come.load(Ordering::Relaxed).then(Vec::new));
-        let begun = Instant::now();
-        assert_eq!(watchdog.report(begun + 1_000 * SECOND), Report::default());
-        watchdog.activate(begun);
-        assert_eq!(watchdog.report(begun + 60 * SECOND).trouble(), None);
-        assert!(watchdog.report(begun + 61 * SECOND).trouble().unwrap().contains("every Tenant"));
+        let flag = listed.clone();
+        watchdog.register("Tenant", move || flag.load(Ordering::Relaxed).then(Vec::new));
+        let start = Instant::now();
+        assert_eq!(watchdog.report(start + 1_000 * SECOND), WatchdogReport::default());
+        watchdog.activate(start);
+        assert_eq!(watchdog.report(start + 60 * SECOND).problem(), None);
+        assert!(watchdog.report(start + 61 * SECOND).problem().unwrap().contains("every Tenant"));
         listed.store(true, Ordering::Relaxed);
-        assert_eq!(watchdog.report(begun + 61 * SECOND).trouble(), None);
+        assert_eq!(watchdog.report(start + 61 * SECOND).problem(), None);
     }
 }

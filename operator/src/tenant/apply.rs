@@ -5,9 +5,9 @@
 
 pub mod adoption;
 pub mod binding;
-pub mod loads;
+pub mod balancer;
 pub mod objects;
-pub mod place;
+pub mod placement;
 pub mod rotation;
 pub mod route;
 pub mod signers;
@@ -23,11 +23,11 @@ use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
-    names::Names,
-    notes::KnownSecret,
-    observe::{basis::Basis, fetch::Fetched},
-    shared::Shared,
-    status::outcome::{Acceptance, CredentialsState, Outcome},
+    names::TenantNames,
+    state::CachedSecret,
+    observe::{input::ReconcileInput, fetch::TenantObservation},
+    shared::SharedState,
+    status::outcome::{Acceptance, CredentialsState, ApplyOutcome},
 };
 use crate::{
     error::{Error, chain},
@@ -38,93 +38,93 @@ use crate::{
     },
 };
 use adoption::adopt_secret;
-use objects::{Credentials, secret};
+use objects::{SecretInput, secret};
 
 /// Writes the credentials of a tenant that has its place, also where only an earlier generation was taken. A pause lets nothing through.
-pub async fn apply(fetched: &Fetched<'_>, outcome: &mut Outcome, known: &mut KnownSecret) {
-    let Basis { shared, tenant, names, .. } = fetched.basis;
-    if shared.doubted.lock().remove(&key(&**tenant)) {
-        *known = KnownSecret::Nothing;
+pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, cached: &mut CachedSecret) {
+    let ReconcileInput { shared, tenant, names, .. } = observed.input;
+    if shared.dirty_secrets.lock().remove(&key(&**tenant)) {
+        *cached = CachedSecret::Unknown;
     }
     let report = &mut outcome.report;
-    let found = match (&fetched.cluster, &report.placed) {
-        (Some(cluster), Some(placed)) if report.acceptance != Acceptance::Paused => {
-            let work = write(fetched.basis, cluster, report.shard, placed, known);
-            let found = shared.bindings.with(&names.namespace, work).await;
-            if matches!(found, Ok(CredentialsState::Written)) {
-                report.token = Some(rotation::delivered(tenant, placed, Timestamp::now()));
+    let result = match (&observed.cluster, &report.stored) {
+        (Some(cluster), Some(stored)) if report.acceptance != Acceptance::Paused => {
+            let work = write(observed.input, cluster, report.shard, stored, cached);
+            let result = shared.bindings.with(&names.namespace, work).await;
+            if matches!(result, Ok(CredentialsState::Written)) {
+                report.token = Some(rotation::delivered_status(tenant, stored, Timestamp::now()));
             }
-            found
+            result
         }
-        _ if report.credentials == CredentialsState::Written && *known == KnownSecret::Nothing => {
+        _ if report.credentials == CredentialsState::Written && *cached == CachedSecret::Unknown => {
             shared
                 .bindings
-                .with(&names.namespace, check_exists(&shared.context, tenant, names, known))
+                .with(&names.namespace, check_exists(&shared.context, tenant, names, cached))
                 .await
         }
         _ => return,
     };
-    match found {
+    match result {
         Ok(CredentialsState::Written) if outcome.is_rotation_postponed => report.credentials = CredentialsState::Overdue,
         Ok(credentials) => report.credentials = credentials,
         Err(error) => {
-            report.credentials = CredentialsState::Refused(chain(&error));
-            outcome.trouble = Some(error);
+            report.credentials = CredentialsState::Failed(chain(&error));
+            outcome.failure = Some(error);
         }
     }
 }
 
 /// No token can be made now. Status still must not speak of a Secret that is gone.
-async fn check_exists(context: &Context, tenant: &Tenant, names: &Names, known: &mut KnownSecret) -> Result<CredentialsState, Error> {
-    if owned(context, tenant, &names.secret).await?.is_none() {
-        let why = format!(
+async fn check_exists(context: &Context, tenant: &Tenant, names: &TenantNames, cached: &mut CachedSecret) -> Result<CredentialsState, Error> {
+    if owned_uid(context, tenant, &names.secret).await?.is_none() {
+        let message = format!(
             "the Secret {} is gone: it is written again once the Tenant is accepted",
             names.secret
         );
-        return Ok(CredentialsState::Pending(why));
+        return Ok(CredentialsState::Pending(message));
     }
-    *known = KnownSecret::Exists;
+    *cached = CachedSecret::Exists;
     Ok(CredentialsState::Written)
 }
 
 async fn write(
-    basis: &Basis<'_>,
+    input: &ReconcileInput<'_>,
     cluster: &KvCluster,
     shard: u32,
-    placed: &TenantStatus,
-    known: &mut KnownSecret,
+    stored: &TenantStatus,
+    cached: &mut CachedSecret,
 ) -> Result<CredentialsState, Error> {
-    let Basis { shared, tenant, names, .. } = basis;
+    let ReconcileInput { shared, tenant, names, .. } = input;
     let name = names.secret.as_str();
     let Some(cluster_id) = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref()) else {
         return Ok(CredentialsState::Pending("the cluster has no identity yet".to_owned()));
     };
-    let signer = match shared.signers.of(cluster).await {
+    let signer = match shared.signers.get(cluster).await {
         Ok(signer) => signer,
-        Err(error @ (Error::Waits(_) | Error::Signer(_))) => return Ok(CredentialsState::Pending(chain(&error))),
+        Err(error @ (Error::Pending(_) | Error::Signer(_))) => return Ok(CredentialsState::Pending(chain(&error))),
         Err(error) => return Err(error),
     };
-    let wanted = secret(
-        Credentials {
+    let desired = secret(
+        SecretInput {
             name,
             namespace: &names.namespace,
             owner: controller_of(&**tenant)?,
             cluster: &names.cluster.1,
             cluster_id,
             endpoint: &names.endpoint,
-            placed,
+            stored,
             shard,
         },
         &signer,
     );
-    let holds = KnownSecret::Holds(crate::hash::short(json!(wanted).to_string().as_bytes()));
-    if *known == holds {
+    let desired_hash = CachedSecret::Hash(crate::hash::short(json!(desired).to_string().as_bytes()));
+    if *cached == desired_hash {
         return Ok(CredentialsState::Written);
     }
-    *known = KnownSecret::Nothing;
-    let mut applied = apply_after(&shared.context, wanted.clone(), basis.confirm()).await;
-    if matches!(applied, Err(Error::NotOwned { .. })) && Box::pin(adopt_secret(basis)).await? {
-        applied = Box::pin(apply_after(&shared.context, wanted, basis.confirm())).await;
+    *cached = CachedSecret::Unknown;
+    let mut applied = apply_after(&shared.context, desired.clone(), input.confirm()).await;
+    if matches!(applied, Err(Error::NotOwned { .. })) && Box::pin(adopt_secret(input)).await? {
+        applied = Box::pin(apply_after(&shared.context, desired, input.confirm())).await;
     }
     match applied {
         Ok(()) => {}
@@ -139,12 +139,12 @@ async fn write(
         Err(error) => return Err(error),
     }
     // The name that status still has is one that an earlier spec gave.
-    let former = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_deref());
-    if let Some(former) = former.filter(|former| *former != name) {
-        basis.confirm().await?;
-        remove(&shared.context, tenant, former).await?;
+    let previous = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_deref());
+    if let Some(previous) = previous.filter(|previous| *previous != name) {
+        input.confirm().await?;
+        remove(&shared.context, tenant, previous).await?;
     }
-    *known = holds;
+    *cached = desired_hash;
     Ok(CredentialsState::Written)
 }
 
@@ -152,13 +152,13 @@ async fn write(
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn remove_secret(shared: &Shared, tenant: &Tenant, names: &Names) -> Result<(), Error> {
+pub async fn remove_secret(shared: &SharedState, tenant: &Tenant, names: &TenantNames) -> Result<(), Error> {
     let work = remove(&shared.context, tenant, &names.secret);
     shared.bindings.with(&names.namespace, work).await
 }
 
 /// The uid of a Secret, if it is this Tenant's.
-async fn owned(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<String>, Error> {
+async fn owned_uid(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<String>, Error> {
     let (namespace, _) = key(tenant);
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
     let live = api
@@ -166,16 +166,16 @@ async fn owned(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<
         .await
         .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
     let Some(live) = live else { return Ok(None) };
-    let owned = live
+    let is_owned = live
         .owner_references()
         .iter()
         .any(|owner| owner.controller == Some(true) && Some(&owner.uid) == tenant.meta().uid.as_ref());
-    Ok(live.uid().filter(|_| owned))
+    Ok(live.uid().filter(|_| is_owned))
 }
 
 /// If it is this Tenant's.
 async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Error> {
-    let Some(uid) = owned(context, tenant, name).await? else {
+    let Some(uid) = owned_uid(context, tenant, name).await? else {
         return Ok(());
     };
     let (namespace, _) = key(tenant);

@@ -14,12 +14,12 @@ use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy
 
 use super::{
     apply::remove_secret,
-    names::Names,
+    names::TenantNames,
     observe::{
-        basis::Basis,
-        fetch::{Group, fetch},
+        input::ReconcileInput,
+        fetch::{Lookup, fetch},
     },
-    shared::Shared,
+    shared::SharedState,
     status::write_deleting,
 };
 use crate::error::Error;
@@ -28,47 +28,47 @@ use crate::error::Error;
 ///
 /// # Errors
 /// [`Error::Kubernetes`]; [`Error::Member`]; [`Error::Stale`]
-pub async fn clean_up(basis: &Basis<'_>) -> Result<Option<Duration>, Error> {
-    let (shared, tenant, names) = (basis.shared, &*basis.tenant, &basis.names);
-    if !finalizer::is_on(tenant) {
+pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Error> {
+    let (shared, tenant, names) = (input.shared, &*input.tenant, &input.names);
+    if !finalizer::is_present(tenant) {
         return Ok(None);
     }
-    let fetched = fetch(basis).await;
-    let wait = async |why: &str| {
-        let why = if fetched.consent.is_ok() {
-            why
+    let observed = fetch(input).await;
+    let report_waiting = async |cause: &str| {
+        let cause = if observed.consent.is_ok() {
+            cause
         } else {
             "the KvCluster has not confirmed the deletion"
         };
-        write_deleting(&shared.context, tenant, why).await
+        write_deleting(&shared.context, tenant, cause).await
     };
-    let cluster = fetched
+    let cluster = observed
         .cluster
         .as_deref()
         .filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
-    match (cluster, &fetched.group) {
+    match (cluster, &observed.lookup) {
         // The way out when the cluster cannot be asked: the policy was changed, and the survey releases the tenant.
         _ if tenant.spec.deletion_policy == DeletionPolicy::Retain => {}
         (None, _) => {
-            basis.confirm().await?;
-            warn_of_data_left(shared, tenant).await;
+            input.confirm().await?;
+            warn_data_not_deleted(shared, tenant).await;
         }
-        (Some(cluster), _) if !can_hold(cluster, tenant) => _ = basis.confirm().await?,
+        (Some(cluster), _) if !may_hold_data(cluster, tenant) => _ = input.confirm().await?,
         // Nothing is released or destroyed during a pause, and the finalizer stays until it ends, which is watched.
         (Some(cluster), _) if cluster.spec.maintenance.paused => {
-            wait("the KvCluster is paused (maintenance.paused)").await?;
+            report_waiting("the KvCluster is paused (maintenance.paused)").await?;
             return Ok(None);
         }
-        (Some(_), Group::Unavailable(why) | Group::Unreachable { why, .. }) => {
-            wait(why).await?;
-            return Ok(fetched.group.again());
+        (Some(_), Lookup::Unavailable(cause) | Lookup::Unreachable { cause, .. }) => {
+            report_waiting(cause).await?;
+            return Ok(observed.lookup.requeue());
         }
-        (Some(_), Group::Busy { again }) => return Ok(Some(*again)),
-        (Some(_), Group::Reached { members, .. }) => {
+        (Some(_), Lookup::Busy { requeue }) => return Ok(Some(*requeue)),
+        (Some(_), Lookup::Reached { members, .. }) => {
             // Also when nothing was found: a shard that the cache lacks may hold the data.
-            let confirmed = basis.confirm().await?;
-            if let Some(stored) = fetched.group.stored().filter(|stored| is_its_data(stored, names)) {
-                members.destroy(stored, confirmed).await?;
+            let confirmation = input.confirm().await?;
+            if let Some(stored) = observed.lookup.stored().filter(|stored| owns_data(stored, names)) {
+                members.destroy(stored, confirmation).await?;
             }
         }
     }
@@ -77,11 +77,11 @@ pub async fn clean_up(basis: &Basis<'_>) -> Result<Option<Duration>, Error> {
     // finalizer, and with it the namespace, permanently. With `watchNamespaces` the right is the chart's, and only its absence is seen.
     // With `--cascade=orphan` the Secret stays.
     let is_orphaning = tenant.finalizers().iter().any(|finalizer| finalizer == "orphan");
-    if !context.terminating.holds(tenant) && !is_orphaning {
+    if !context.terminating.contains(tenant) && !is_orphaning {
         match remove_secret(shared, tenant, names).await {
             Ok(()) => {}
-            Err(error) if error.is_namespace_terminating() => context.terminating.note(tenant, &context.caches, Instant::now()),
-            Err(error) if error.lacks_right() && !context.config.watch_namespaces.is_empty() => {}
+            Err(error) if error.is_namespace_terminating() => context.terminating.record(tenant, &context.caches, Instant::now()),
+            Err(error) if error.is_rbac_denied() && !context.config.watch_namespaces.is_empty() => {}
             Err(error) => return Err(error),
         }
     }
@@ -90,12 +90,12 @@ pub async fn clean_up(basis: &Basis<'_>) -> Result<Option<Duration>, Error> {
 }
 
 /// Also what a predecessor of the same namespace and name left, which this Tenant would have adopted.
-fn is_its_data(stored: &TenantStatus, names: &Names) -> bool {
+fn owns_data(stored: &TenantStatus, names: &TenantNames) -> bool {
     stored.config.owner == names.owner
 }
 
 /// Its data goes, or stays, with the volumes of the cluster.
-async fn warn_of_data_left(shared: &Shared, tenant: &Tenant) {
+async fn warn_data_not_deleted(shared: &SharedState, tenant: &Tenant) {
     if tenant.status.as_ref().is_some_and(|status| status.shard.is_some()) {
         let note =
             "the KvCluster went first, so the tenant's data was not deleted: if its volume claims were retained, delete them to destroy it";
@@ -107,7 +107,7 @@ async fn warn_of_data_left(shared: &Shared, tenant: &Tenant) {
 }
 
 /// A cluster that was never formed holds nothing.
-fn can_hold(cluster: &KvCluster, tenant: &Tenant) -> bool {
+fn may_hold_data(cluster: &KvCluster, tenant: &Tenant) -> bool {
     let is_formed = cluster
         .status
         .iter()
@@ -119,17 +119,17 @@ fn can_hold(cluster: &KvCluster, tenant: &Tenant) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tenant::fixtures::{placed, tenant};
+    use crate::tenant::fixtures::{stored_tenant, tenant};
 
     #[test]
-    fn a_tenant_destroys_the_data_of_its_predecessor_and_of_no_rival() {
+    fn tenant_owns_only_its_own_and_its_predecessors_data() {
         let mut acme = tenant("name: acme, uid: u2", "");
-        assert!(is_its_data(&placed(), &Names::of(&acme)));
-        assert!(!is_its_data(
-            &placed(),
-            &Names::of(&tenant("name: rival, uid: u3", "tenantName: acme"))
+        assert!(owns_data(&stored_tenant(), &TenantNames::of(&acme)));
+        assert!(!owns_data(
+            &stored_tenant(),
+            &TenantNames::of(&tenant("name: rival, uid: u3", "tenantName: acme"))
         ));
         acme.metadata.namespace = Some("other".to_owned());
-        assert!(!is_its_data(&placed(), &Names::of(&acme)));
+        assert!(!owns_data(&stored_tenant(), &TenantNames::of(&acme)));
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn tenant(metadata: &str, spec: &str) -> Tenant {
 }
 
 /// What the log holds for the Tenant `apps/acme`.
-pub(super) fn placed() -> TenantStatus {
+pub(super) fn stored_tenant() -> TenantStatus {
     TenantStatus {
         name: "acme".to_owned(),
         id: 1,

@@ -1,6 +1,6 @@
 //! The names that a Tenant goes by, each decided here and once for each look.
 //!
-//! In: a Tenant. Out: [`Names`]. Absent: whether the tenant's name is free, which the cluster's log says.
+//! In: a Tenant. Out: [`TenantNames`]. Absent: whether the tenant's name is free, which the cluster's log says.
 
 use kube::ResourceExt;
 use kvfleet_api::tenant::TenantStatus;
@@ -15,7 +15,7 @@ use crate::runtime::{
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Names {
+pub struct TenantNames {
     /// The namespace of the Tenant and its Secret.
     pub namespace: String,
     pub cluster: Key,
@@ -28,12 +28,12 @@ pub struct Names {
     pub secret: String,
 }
 
-impl Names {
+impl TenantNames {
     pub fn of(tenant: &Tenant) -> Self {
         let cluster = cluster_of(tenant);
         let name = tenant_name(tenant);
         let secret = tenant.spec.credentials.secret_name.clone();
-        Names {
+        TenantNames {
             endpoint: tenant_endpoint(&ClusterNames::new(&cluster.1).endpoint(&cluster.0), &name),
             namespace: key(tenant).0,
             cluster,
@@ -60,21 +60,21 @@ pub fn is_own(tenant: &Tenant, stored: &TenantStatus) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tenant::fixtures::{placed, tenant};
+    use crate::tenant::fixtures::{stored_tenant, tenant};
 
     #[test]
     fn a_predecessor_must_have_the_same_namespace_and_name() {
         for (name, predecessor, expected) in [("acme", Some("u1"), true), ("acme", None, false), ("rival", Some("u1"), false)] {
             let mut tenant = tenant(&format!("name: {name}, uid: u2"), "tenantName: acme");
             tenant.status.get_or_insert_default().predecessor_uid = predecessor.map(str::to_owned);
-            assert_eq!(is_own(&tenant, &placed()), expected, "{name} {predecessor:?}");
+            assert_eq!(is_own(&tenant, &stored_tenant()), expected, "{name} {predecessor:?}");
         }
     }
 
     #[test]
-    fn names_follow_from_the_tenant() {
-        let names = |spec: &str| Names::of(&tenant("name: acme", spec));
-        let expected = |tenant: &str, secret: &str| Names {
+    fn names_are_derived_from_the_tenant() {
+        let names = |spec: &str| TenantNames::of(&tenant("name: acme", spec));
+        let expected = |tenant: &str, secret: &str| TenantNames {
             namespace: "apps".to_owned(),
             cluster: ("apps".to_owned(), "prod".to_owned()),
             owner: "apps/acme".to_owned(),

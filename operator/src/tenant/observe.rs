@@ -1,7 +1,7 @@
 //! Reads the inputs of a Tenant reconcile from the caches, the API server and the members.
 
-pub mod basis;
+pub mod input;
 pub mod consent;
 pub mod fetch;
 pub mod members;
-pub mod standing;
+pub mod applied;

@@ -3,68 +3,68 @@
 use std::{collections::HashSet, sync::Arc};
 
 use super::{
-    apply::{binding::Bindings, loads::Loads, signers::Signers},
+    apply::{binding::RoleBindings, balancer::Balancers, signers::SignerCache},
     observe::{
-        consent::Consents,
-        standing::{Awaited, Standings},
+        consent::ConsentChecker,
+        applied::{RevisionWaiters, AppliedCache},
     },
-    status::figures::Figures,
+    status::stats::StatsCache,
 };
 use crate::runtime::{
     context::Context,
     key::{Key, reference},
     locked::Locked,
-    turns::Turns,
+    call_limiter::CallLimiter,
 };
 
-pub struct Shared {
+pub struct SharedState {
     pub context: Arc<Context>,
     /// Whose turn it is to ask a cluster's members.
-    pub turns: Arc<Turns>,
+    pub limiter: Arc<CallLimiter>,
     /// What members have applied.
-    pub standings: Standings,
+    pub applied: AppliedCache,
     /// Who waits for members to apply something.
-    pub awaited: Awaited,
+    pub waiters: RevisionWaiters,
     /// Where the operator may work with Secrets.
-    pub bindings: Bindings,
-    pub signers: Signers,
-    pub consents: Consents,
-    pub loads: Loads,
-    pub figures: Figures,
+    pub bindings: RoleBindings,
+    pub signers: SignerCache,
+    pub consents: ConsentChecker,
+    pub balancers: Balancers,
+    pub stats: StatsCache,
     /// Tenants whose Secret may have changed since their last look. No other Secret is read.
-    pub doubted: Locked<HashSet<Key>>,
+    pub dirty_secrets: Locked<HashSet<Key>>,
 }
 
-impl Shared {
+impl SharedState {
     /// Nothing found out yet.
     pub fn new(context: Arc<Context>) -> Self {
-        Shared {
-            turns: Turns::new(context.triggers.clone()),
-            standings: Standings::default(),
-            awaited: Awaited::new(context.triggers.clone()),
-            signers: Signers::new(context.clone()),
-            consents: Consents::new(context.clone()),
-            figures: Figures::default(),
-            doubted: Locked::default(),
-            loads: Loads::default(),
-            bindings: Bindings::new(context.clone()),
+        SharedState {
+            limiter: CallLimiter::new(context.triggers.clone()),
+            applied: AppliedCache::default(),
+            waiters: RevisionWaiters::new(context.triggers.clone()),
+            signers: SignerCache::new(context.clone()),
+            consents: ConsentChecker::new(context.clone()),
+            stats: StatsCache::default(),
+            dirty_secrets: Locked::default(),
+            balancers: Balancers::default(),
+            bindings: RoleBindings::new(context.clone()),
             context,
         }
     }
 
     /// Has a Tenant looked at, and its Secret read.
-    pub fn doubt_secret(&self, tenant: &Key) {
+    pub fn invalidate_secret(&self, tenant: &Key) {
         if self.context.caches.tenant(tenant).is_some() {
-            self.doubted.lock().insert(tenant.clone());
+            self.dirty_secrets.lock().insert(tenant.clone());
             self.context.triggers.tenant(reference(tenant));
         }
     }
 
     /// Forgets a cluster that is gone or is another.
     pub fn forget(&self, cluster: &Key) {
-        self.awaited.retain(cluster, |_, _| false);
-        self.standings.forget(cluster);
-        self.figures.forget(cluster);
-        self.turns.forget(cluster);
+        self.waiters.retain(cluster, |_, _| false);
+        self.applied.forget(cluster);
+        self.stats.forget(cluster);
+        self.limiter.remove(cluster);
     }
 }

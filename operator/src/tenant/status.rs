@@ -3,7 +3,7 @@
 //! In: what a reconciliation found. Out: status, one pure function per condition, written only when it differs; an event when the Tenant
 //! becomes ready, or is held back by something that a person can change. Absent: figures that move with traffic: usage goes in steps.
 
-pub mod figures;
+pub mod stats;
 pub mod metrics;
 pub mod outcome;
 pub mod token_events;
@@ -30,19 +30,19 @@ use kvfleet_crds::{
 use serde_json::json;
 
 use super::{
-    names::Names,
-    notes::{Notes, version},
-    validate::rejection::Rejection,
+    names::TenantNames,
+    state::{ReconcileState, version},
+    validate::rejection::TenantRejection,
 };
 use crate::{
-    error::{Error, Kind},
-    runtime::{context::Context, memory::Memory},
+    error::{Error, ErrorKind},
+    runtime::{context::Context, object_state::ObjectState},
 };
-use outcome::{Acceptance, CredentialsState, Outcome, Progress, Report};
+use outcome::{Acceptance, CredentialsState, ApplyOutcome, ConfigProgress, StatusReport};
 
 /// After this many failures in a row, some 300 ms, status tells of what the next try may yet mend: a RoleBinding that has not reached the
 /// authorizer, an object that has changed since it was read.
-const TRIES_BEFORE_NEWS: u32 = 2;
+const SILENT_RETRIES: u32 = 2;
 
 /// Writes what was found, if it is new, and tells those who ask.
 ///
@@ -51,15 +51,15 @@ const TRIES_BEFORE_NEWS: u32 = 2;
 pub async fn report(
     context: &Context,
     tenant: &Tenant,
-    names: &Names,
-    outcome: Outcome,
-    memory: &mut Memory<Notes>,
-) -> Result<Report, Error> {
-    let Outcome {
+    names: &TenantNames,
+    outcome: ApplyOutcome,
+    state: &mut ObjectState<ReconcileState>,
+) -> Result<StatusReport, Error> {
+    let ApplyOutcome {
         mut report,
         over_quota,
         is_rotation_postponed: _,
-        trouble,
+        failure,
     } = outcome;
     if over_quota {
         let note = match tenant.spec.eviction {
@@ -71,20 +71,20 @@ pub async fn report(
             .await;
     }
     // What is over with the next try, a moment later, is no news.
-    let is_passing = |error: &Error| error.kind() != Kind::Refused && memory.failures < TRIES_BEFORE_NEWS;
-    if !trouble.as_ref().is_some_and(is_passing) {
-        write(context, tenant, names, &mut report, &mut memory.notes).await?;
+    let is_transient = |error: &Error| error.kind() != ErrorKind::Permanent && state.failures < SILENT_RETRIES;
+    if !failure.as_ref().is_some_and(is_transient) {
+        write(context, tenant, names, &mut report, &mut state.data).await?;
     }
-    if let Some(error) = trouble {
+    if let Some(error) = failure {
         return Err(error);
     }
     Ok(report)
 }
 
-async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &mut Report, notes: &mut Notes) -> Result<(), Error> {
+async fn write(context: &Context, tenant: &Tenant, names: &TenantNames, report: &mut StatusReport, state: &mut ReconcileState) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
     let mut new = status(tenant, names, report, &Time(Timestamp::now()));
-    report.again = [report.again, hold_usage(&old, &mut new, notes, Instant::now())]
+    report.requeue = [report.requeue, throttle_usage(&old, &mut new, state, Instant::now())]
         .into_iter()
         .flatten()
         .min();
@@ -92,9 +92,9 @@ async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &mut R
         return Ok(());
     }
     let stored = store(context, tenant, &new).await?;
-    notes.status_written = version(&stored).map(|version| (version, Instant::now()));
+    state.status_written = version(&stored).map(|version| (version, Instant::now()));
     if new.usage != old.usage {
-        notes.usage_written = Some(Instant::now());
+        state.usage_written = Some(Instant::now());
     }
     if let (Some(before), Some(after)) = (&old.credentials, &new.credentials)
         && let Some((reason, note)) = token_events::event(before, after, &names.secret)
@@ -108,24 +108,24 @@ async fn write(context: &Context, tenant: &Tenant, names: &Names, report: &mut R
 }
 
 /// Keeps the old usage while its last write is recent, and says for how long. A percentage is never kept beside another quota.
-fn hold_usage(old: &TenantStatus, new: &mut TenantStatus, notes: &Notes, now: Instant) -> Option<Duration> {
-    let rest = notes
-        .usage_rests(now)
+fn throttle_usage(old: &TenantStatus, new: &mut TenantStatus, state: &ReconcileState, now: Instant) -> Option<Duration> {
+    let cooldown = state
+        .usage_cooldown(now)
         .filter(|_| new.usage != old.usage && new.quota == old.quota)?;
     new.usage.clone_from(&old.usage);
-    Some(rest)
+    Some(cooldown)
 }
 
 /// Says that a Tenant is being deleted and what it waits for.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn write_deleting(context: &Context, tenant: &Tenant, why: &str) -> Result<(), Error> {
+pub async fn write_deleting(context: &Context, tenant: &Tenant, cause: &str) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
     if find(&old.conditions, ConditionType::READY).is_some_and(|ready| ready.reason == Reason::DELETING.as_str()) {
         return Ok(());
     }
-    let message = format!("being deleted; its data cannot be reached now, and this follows by itself: {why}");
+    let message = format!("being deleted; its data cannot be reached now, and this follows by itself: {cause}");
     let observations = vec![Observation::new(ConditionType::READY, false, Reason::DELETING, message)];
     let mut new = old.clone();
     new.observed_generation = tenant.metadata.generation;
@@ -148,15 +148,15 @@ async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Res
         .map_err(Error::kubernetes(format!("write the status of Tenant {name}")))
 }
 
-fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> TenantStatus {
+fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Time) -> TenantStatus {
     let old = tenant.status.clone().unwrap_or_default();
     let observations = vec![ready(report), accepted(report), credentials_ready(report)];
     let mut conditions = transition(&old.conditions, observations, tenant.metadata.generation, now);
-    keep_first_excuse(&old.conditions, &mut conditions);
-    let placed = report.placed.as_deref();
+    keep_first_unavailable_message(&old.conditions, &mut conditions);
+    let stored = report.stored.as_deref();
     let has_cluster = !matches!(
         &report.acceptance,
-        Acceptance::Rejected(Rejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
+        Acceptance::Rejected(TenantRejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
     );
     TenantStatus {
         observed_generation: tenant.metadata.generation,
@@ -166,26 +166,26 @@ fn status(tenant: &Tenant, names: &Names, report: &Report, now: &Time) -> Tenant
             name: names.cluster.1.clone(),
             namespace: names.cluster.0.clone(),
         }),
-        shard: placed.map(|_| report.shard).or(old.shard),
+        shard: stored.map(|_| report.shard).or(old.shard),
         endpoint: has_cluster.then(|| names.endpoint.clone()),
-        applied_revision: match (&report.progress, placed) {
-            (Progress::InForce, Some(placed)) => Some(placed.revision),
+        applied_revision: match (&report.progress, stored) {
+            (ConfigProgress::Enforced, Some(stored)) => Some(stored.revision),
             _ => None,
         },
-        quota: placed.map(quota).or(old.quota).filter(|_| has_cluster),
-        usage: placed.map(usage).or(old.usage).filter(|_| has_cluster),
+        quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
+        usage: stored.map(usage).or(old.usage).filter(|_| has_cluster),
         predecessor_uid: old.predecessor_uid,
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
             CredentialsState::Written | CredentialsState::Overdue => Some(names.secret.clone()),
             // Still the one that was written last: if the spec names another, this one is to be removed.
-            CredentialsState::Pending(_) | CredentialsState::NotOwned(_) | CredentialsState::Refused(_) => old.credentials_secret,
+            CredentialsState::Pending(_) | CredentialsState::NotOwned(_) | CredentialsState::Failed(_) => old.credentials_secret,
         },
     }
 }
 
 /// A cluster that cannot be asked is tried again and again, and every try may fail in another way: the first one is said, once.
-fn keep_first_excuse(old: &[Condition], new: &mut [Condition]) {
+fn keep_first_unavailable_message(old: &[Condition], new: &mut [Condition]) {
     let unavailable = Reason::CLUSTER_UNAVAILABLE.as_str();
     for condition in new.iter_mut().filter(|condition| condition.reason == unavailable) {
         if let Some(before) = old.iter().find(|old| old.type_ == condition.type_ && old.reason == unavailable) {
@@ -194,19 +194,19 @@ fn keep_first_excuse(old: &[Condition], new: &mut [Condition]) {
     }
 }
 
-fn accepted(report: &Report) -> Observation {
+fn accepted(report: &StatusReport) -> Observation {
     let (status, reason, message) = match &report.acceptance {
         Acceptance::Accepted => (ConditionStatus::True, Reason::ACCEPTED, "the cluster takes the tenant".to_owned()),
         Acceptance::Rejected(rejection) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
-        Acceptance::Unknown(why) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(why)),
+        Acceptance::Unknown(cause) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         Acceptance::Hibernated => (ConditionStatus::Unknown, Reason::CLUSTER_HIBERNATED, hibernated()),
         Acceptance::Paused => (ConditionStatus::Unknown, Reason::CLUSTER_PAUSED, paused()),
-        Acceptance::Refused(why) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(why)),
+        Acceptance::Failed(cause) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::ACCEPTED, status, reason, message)
 }
 
-fn credentials_ready(report: &Report) -> Observation {
+fn credentials_ready(report: &StatusReport) -> Observation {
     let (status, reason, message) = match &report.credentials {
         CredentialsState::Written => (
             ConditionStatus::True,
@@ -220,45 +220,45 @@ fn credentials_ready(report: &Report) -> Observation {
              KvCluster's image and clear its maintenance.holdLevel, or remove credentials.rotateEvery"
                 .to_owned(),
         ),
-        CredentialsState::Pending(why) => (ConditionStatus::False, Reason::CREDENTIALS_PENDING, why.clone()),
-        CredentialsState::NotOwned(why) => (ConditionStatus::False, Reason::SECRET_NOT_OWNED, why.clone()),
-        CredentialsState::Refused(why) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(why)),
+        CredentialsState::Pending(cause) => (ConditionStatus::False, Reason::CREDENTIALS_PENDING, cause.clone()),
+        CredentialsState::NotOwned(cause) => (ConditionStatus::False, Reason::SECRET_NOT_OWNED, cause.clone()),
+        CredentialsState::Failed(cause) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::CREDENTIALS_READY, status, reason, message)
 }
 
-fn ready(report: &Report) -> Observation {
+fn ready(report: &StatusReport) -> Observation {
     let (status, reason, message) = match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Accepted, Progress::InForce, CredentialsState::Written) => (
+        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => (
             ConditionStatus::True,
             Reason::READY,
             "this configuration is in force on every member".to_owned(),
         ),
-        (Acceptance::Accepted, Progress::Behind(members), _) => (
+        (Acceptance::Accepted, ConfigProgress::Lagging(members), _) => (
             ConditionStatus::False,
             Reason::APPLYING,
             format!("not yet in force on {}", members.join(", ")),
         ),
-        (Acceptance::Accepted, Progress::NotPlaced, _) => (
+        (Acceptance::Accepted, ConfigProgress::NotStored, _) => (
             ConditionStatus::False,
             Reason::APPLYING,
             "this configuration is not yet stored in the cluster".to_owned(),
         ),
-        (Acceptance::Accepted, Progress::InForce, _) => {
+        (Acceptance::Accepted, ConfigProgress::Enforced, _) => {
             let credentials = credentials_ready(report);
             (ConditionStatus::False, credentials.reason, credentials.message)
         }
         (Acceptance::Rejected(rejection), _, _) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
-        (Acceptance::Unknown(why), _, _) => (ConditionStatus::False, Reason::CLUSTER_UNAVAILABLE, unavailable(why)),
+        (Acceptance::Unknown(cause), _, _) => (ConditionStatus::False, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         (Acceptance::Hibernated, _, _) => (ConditionStatus::False, Reason::CLUSTER_HIBERNATED, hibernated()),
         (Acceptance::Paused, _, _) => (ConditionStatus::False, Reason::CLUSTER_PAUSED, paused()),
-        (Acceptance::Refused(why), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(why)),
+        (Acceptance::Failed(cause), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::READY, status, reason, message)
 }
 
-fn unavailable(why: &str) -> String {
-    format!("the cluster cannot be asked now; this follows by itself: {why}")
+fn unavailable(cause: &str) -> String {
+    format!("the cluster cannot be asked now; this follows by itself: {cause}")
 }
 
 fn hibernated() -> String {
@@ -269,46 +269,46 @@ fn paused() -> String {
     "maintenance.paused of the KvCluster is true: what was in force stays so, and this Tenant follows when the pause ends".to_owned()
 }
 
-fn not_applied(why: &str) -> String {
-    format!("not everything of this Tenant is applied, and it is tried again: {why}")
+fn not_applied(cause: &str) -> String {
+    format!("not everything of this Tenant is applied, and it is tried again: {cause}")
 }
 
-fn quota(placed: &placed::TenantStatus) -> ResolvedQuota {
+fn quota(stored: &placed::TenantStatus) -> ResolvedQuota {
     ResolvedQuota {
-        storage: Quantity::from(placed.config.limits.quota_storage),
-        keys: placed.config.limits.quota_keys,
+        storage: Quantity::from(stored.config.limits.quota_storage),
+        keys: stored.config.limits.quota_keys,
     }
 }
 
 /// In steps of 1% of the quota, rounded down. Without a quota to speak of, a step is one.
-fn usage(placed: &placed::TenantStatus) -> TenantUsage {
-    let limits = &placed.config.limits;
+fn usage(stored: &placed::TenantStatus) -> TenantUsage {
+    let limits = &stored.config.limits;
     let floor = |used: u64, quota: u64| {
         let step = (quota / 100).max(1);
         used / step * step
     };
-    let percent = u128::from(placed.usage.storage) * 100 / u128::from(limits.quota_storage.max(1));
+    let percent = u128::from(stored.usage.storage) * 100 / u128::from(limits.quota_storage.max(1));
     TenantUsage {
-        storage: Quantity::from(floor(placed.usage.storage, limits.quota_storage)),
-        keys: floor(placed.usage.keys, limits.quota_keys),
+        storage: Quantity::from(floor(stored.usage.storage, limits.quota_storage)),
+        keys: floor(stored.usage.keys, limits.quota_keys),
         storage_percent: u32::try_from(percent).unwrap_or(u32::MAX),
     }
 }
 
 /// Whether what is in use has moved by a step since status was written.
-pub fn has_usage_moved(tenant: &Tenant, placed: &placed::TenantStatus) -> bool {
-    tenant.status.as_ref().and_then(|status| status.usage.as_ref()) != Some(&usage(placed))
+pub fn has_usage_changed(tenant: &Tenant, stored: &placed::TenantStatus) -> bool {
+    tenant.status.as_ref().and_then(|status| status.usage.as_ref()) != Some(&usage(stored))
 }
 
 /// What is told: that the Tenant is ready, or that it waits for a person. Passing states are not worth an event.
 fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, String)> {
-    let told =
+    let ready_state =
         |status: &TenantStatus| find(&status.conditions, ConditionType::READY).map(|ready| (ready.status.clone(), ready.reason.clone()));
     let ready = find(&new.conditions, ConditionType::READY)?;
-    if told(old) == told(new) {
+    if ready_state(old) == ready_state(new) {
         return None;
     }
-    let passing = [
+    let transient = [
         Reason::APPLYING,
         Reason::CREDENTIALS_PENDING,
         Reason::CLUSTER_UNAVAILABLE,
@@ -316,7 +316,7 @@ fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, S
         Reason::CLUSTER_HIBERNATED,
         Reason::DELETING,
     ];
-    if passing.iter().any(|reason| reason.as_str() == ready.reason) {
+    if transient.iter().any(|reason| reason.as_str() == ready.reason) {
         return None;
     }
     let type_ = if ready.status == ConditionStatus::True.as_str() {

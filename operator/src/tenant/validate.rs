@@ -1,7 +1,7 @@
 //! Whether the cluster takes the tenant, and with what.
 //!
-//! In: the Tenant, its cluster and the Tenants that want the same name. Out: [`Validated`], the only thing that the later steps know of the
-//! spec, or a [`Rejection`]. Absent: what only the log can say: whether the name is free.
+//! In: the Tenant, its cluster and the Tenants that want the same name. Out: [`ValidatedTenant`], the only thing that the later steps know of the
+//! spec, or a [`TenantRejection`]. Absent: what only the log can say: whether the name is free.
 
 pub mod rejection;
 pub mod resolve;
@@ -12,13 +12,13 @@ use kube::ResourceExt;
 use kvfleet_api::tenant::TenantLimits;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::names::{Names, owner};
-use rejection::Rejection;
+use super::names::{TenantNames, owner};
+use rejection::TenantRejection;
 use resolve::resolve;
 
 /// A Tenant that may be placed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Validated {
+pub struct ValidatedTenant {
     /// `<namespace>/<name>` of the Tenant.
     pub owner: String,
     pub uid: String,
@@ -30,7 +30,7 @@ pub struct Validated {
 
 /// Whose the tenant's name is, by what the cluster's log holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Recorded<'a> {
+pub enum NameOwner<'a> {
     /// The log could not be asked.
     Unknown,
     /// The log has no tenant of this name.
@@ -38,40 +38,40 @@ pub enum Recorded<'a> {
     /// It is this Tenant's, or was that of the one of the same namespace and name before it, whose data it takes up.
     Own,
     /// It is another Tenant's, which has it or had it: `<namespace>/<name>`.
-    Of(&'a str),
+    Other(&'a str),
 }
 
 /// Whether the cluster takes the tenant. `rivals` are other Tenants of the cluster with the same name, which count only while the log says
 /// that it is free: what is recorded there was decided once, and does not change with who waits.
 ///
 /// # Errors
-/// A [`Rejection`]: [`Reason::CLUSTER_NOT_FOUND`], [`Reason::CLUSTER_DELETED`], [`Reason::EXCEEDS_CEILING`],
+/// A [`TenantRejection`]: [`Reason::CLUSTER_NOT_FOUND`], [`Reason::CLUSTER_DELETED`], [`Reason::EXCEEDS_CEILING`],
 /// [`Reason::TENANT_NAME_TAKEN`], [`Reason::INVALID_SPEC`].
 pub fn validate(
     tenant: &Tenant,
-    names: &Names,
+    names: &TenantNames,
     cluster: Option<&KvCluster>,
-    rivals: &[Arc<Tenant>],
-    recorded: Recorded<'_>,
-) -> Result<Validated, Rejection> {
-    let (namespace, wanted) = &names.cluster;
+    competitors: &[Arc<Tenant>],
+    name_owner: NameOwner<'_>,
+) -> Result<ValidatedTenant, TenantRejection> {
+    let (namespace, cluster_name) = &names.cluster;
     let Some(cluster) = cluster else {
-        return Err(Rejection {
+        return Err(TenantRejection {
             reason: Reason::CLUSTER_NOT_FOUND,
             message: format!(
-                "there is no KvCluster {wanted} in namespace {namespace}: create it, and this Tenant follows by itself; clusterRef cannot change"
+                "there is no KvCluster {cluster_name} in namespace {namespace}: create it, and this Tenant follows by itself; clusterRef cannot change"
             ),
         });
     };
     if cluster.metadata.deletion_timestamp.is_some() {
-        return Err(Rejection {
+        return Err(TenantRejection {
             reason: Reason::CLUSTER_DELETED,
-            message: format!("the KvCluster {wanted} is being deleted"),
+            message: format!("the KvCluster {cluster_name} is being deleted"),
         });
     }
     let limits = resolve(&tenant.spec, &cluster.spec.tenancy)?;
-    if let Some(message) = taken(tenant, &names.tenant, cluster, rivals, recorded) {
-        return Err(Rejection {
+    if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
+        return Err(TenantRejection {
             reason: Reason::TENANT_NAME_TAKEN,
             message,
         });
@@ -80,9 +80,9 @@ pub fn validate(
 }
 
 /// What is placed for a Tenant that gets these limits.
-pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -> Validated {
+pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -> ValidatedTenant {
     let generation = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
-    Validated {
+    ValidatedTenant {
         owner: owner(tenant),
         uid: tenant.uid().unwrap_or_default(),
         generation: generation(tenant.metadata.generation),
@@ -92,15 +92,15 @@ pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -
 }
 
 /// Who has the name or goes first, if it is another.
-fn taken(tenant: &Tenant, name: &str, cluster: &KvCluster, rivals: &[Arc<Tenant>], recorded: Recorded<'_>) -> Option<String> {
-    match recorded {
-        Recorded::Unknown | Recorded::Own => None,
-        Recorded::Of(other) => Some(format!(
+fn name_conflict(tenant: &Tenant, name: &str, cluster: &KvCluster, competitors: &[Arc<Tenant>], name_owner: NameOwner<'_>) -> Option<String> {
+    match name_owner {
+        NameOwner::Unknown | NameOwner::Own => None,
+        NameOwner::Other(other) => Some(format!(
             "the cluster holds the tenant name {name}, and its data, for {}: choose another tenantName in a new Tenant, or delete that one with deletionPolicy: Delete",
             describe(other, tenant)
         )),
-        Recorded::Free => {
-            let first = rivals.iter().find(|rival| goes_first(rival, tenant, cluster))?;
+        NameOwner::Free => {
+            let first = competitors.iter().find(|competitor| has_priority(competitor, tenant, cluster))?;
             Some(format!(
                 "{} wants the tenant name {name} too, and is older: choose another tenantName in a new Tenant",
                 describe(&owner(first), tenant)
@@ -118,9 +118,9 @@ fn describe(owner: &str, reader: &Tenant) -> String {
 }
 
 /// Of two that both wait, the older, then the one with the smaller uid. One that the cluster would not take stands in no other's way.
-fn goes_first(rival: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bool {
+fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bool {
     let age = |tenant: &Tenant| (tenant.creation_timestamp(), tenant.uid());
-    rival.metadata.deletion_timestamp.is_none() && age(rival) < age(tenant) && resolve(&rival.spec, &cluster.spec.tenancy).is_ok()
+    competitor.metadata.deletion_timestamp.is_none() && age(competitor) < age(tenant) && resolve(&competitor.spec, &cluster.spec.tenancy).is_ok()
 }
 
 #[cfg(test)]
@@ -144,21 +144,21 @@ mod tests {
     fn verdict(
         tenant: &Tenant,
         cluster: Option<&KvCluster>,
-        rivals: &[Arc<Tenant>],
-        recorded: Recorded<'_>,
-    ) -> Result<Validated, Rejection> {
-        validate(tenant, &Names::of(tenant), cluster, rivals, recorded)
+        competitors: &[Arc<Tenant>],
+        name_owner: NameOwner<'_>,
+    ) -> Result<ValidatedTenant, TenantRejection> {
+        validate(tenant, &TenantNames::of(tenant), cluster, competitors, name_owner)
     }
 
     const EARLY: &str = "2026-01-01T00:00:00Z";
     const LATE: &str = "2026-01-02T00:00:00Z";
 
     #[test]
-    fn what_is_placed_names_both_generations() {
-        let validated = verdict(&tenant("acme", "u1", EARLY, ""), Some(&cluster("", "")), &[], Recorded::Free).unwrap();
+    fn validated_tenant_has_both_generations() {
+        let validated = verdict(&tenant("acme", "u1", EARLY, ""), Some(&cluster("", "")), &[], NameOwner::Free).unwrap();
         assert_eq!(
             validated,
-            Validated {
+            ValidatedTenant {
                 owner: "apps/acme".to_owned(),
                 uid: "u1".to_owned(),
                 generation: 3,
@@ -169,56 +169,56 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_is_not_there_or_going_takes_no_tenant() {
+    fn missing_or_deleting_cluster_rejects_the_tenant() {
         let acme = tenant("acme", "u1", EARLY, "");
-        let going = cluster("deletionTimestamp: '2026-01-03T00:00:00Z'", "");
-        for (cluster, reason) in [(None, Reason::CLUSTER_NOT_FOUND), (Some(&going), Reason::CLUSTER_DELETED)] {
-            assert_eq!(verdict(&acme, cluster, &[], Recorded::Own).unwrap_err().reason, reason);
+        let deleting = cluster("deletionTimestamp: '2026-01-03T00:00:00Z'", "");
+        for (cluster, reason) in [(None, Reason::CLUSTER_NOT_FOUND), (Some(&deleting), Reason::CLUSTER_DELETED)] {
+            assert_eq!(verdict(&acme, cluster, &[], NameOwner::Own).unwrap_err().reason, reason);
         }
     }
 
     #[test]
-    fn of_two_that_wait_the_older_goes_first_and_then_the_smaller_uid() {
+    fn older_tenant_wins_a_free_name_then_the_smaller_uid() {
         let cluster = cluster("", "tenancy: {ceilings: {quota: {keys: 10}}}");
         let mine = tenant("mine", "u2", LATE, "tenantName: acme");
-        for (rival, first) in [
+        for (competitor, first) in [
             (tenant("other", "u3", EARLY, "tenantName: acme"), true),
             (tenant("other", "u1", LATE, "tenantName: acme"), true),
             (tenant("other", "u3", LATE, "tenantName: acme"), false),
             // The cluster would not take it, so it would keep the name from all others.
             (tenant("other", "u1", EARLY, "tenantName: acme, quota: {keys: 11}"), false),
         ] {
-            let rivals = [Arc::new(rival)];
-            let answer = verdict(&mine, Some(&cluster), &rivals, Recorded::Free);
-            match answer {
+            let competitors = [Arc::new(competitor)];
+            let result = verdict(&mine, Some(&cluster), &competitors, NameOwner::Free);
+            match result {
                 Err(rejection) => {
                     assert!(first, "{rejection:?}");
                     assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);
                     assert!(rejection.message.contains("apps/other"), "{}", rejection.message);
                 }
-                Ok(_) => assert!(!first, "{:?}", rivals[0].metadata),
+                Ok(_) => assert!(!first, "{:?}", competitors[0].metadata),
             }
-            for recorded in [Recorded::Own, Recorded::Unknown] {
-                assert!(verdict(&mine, Some(&cluster), &rivals, recorded).is_ok(), "{recorded:?}");
+            for name_owner in [NameOwner::Own, NameOwner::Unknown] {
+                assert!(verdict(&mine, Some(&cluster), &competitors, name_owner).is_ok(), "{name_owner:?}");
             }
         }
     }
 
     #[test]
     fn a_tenant_of_another_namespace_is_not_named() {
-        let told = verdict(&tenant("x", "u1", LATE, ""), Some(&cluster("", "")), &[], Recorded::Of("merger/x")).unwrap_err();
-        assert_eq!(told.reason, Reason::TENANT_NAME_TAKEN);
-        assert!(!told.message.contains("merger"), "{}", told.message);
+        let rejection = verdict(&tenant("x", "u1", LATE, ""), Some(&cluster("", "")), &[], NameOwner::Other("merger/x")).unwrap_err();
+        assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);
+        assert!(!rejection.message.contains("merger"), "{}", rejection.message);
     }
 
     /// x was deleted and its data kept; y wants its name and waits; x is made again, and is the younger of the two.
     #[test]
-    fn what_the_log_holds_goes_before_age() {
+    fn stored_owner_wins_over_an_older_tenant() {
         let cluster = cluster("", "");
         let (x, y) = (tenant("x", "u3", LATE, ""), tenant("y", "u2", EARLY, "tenantName: x"));
-        assert!(verdict(&x, Some(&cluster), &[Arc::new(y.clone())], Recorded::Own).is_ok());
-        let told = verdict(&y, Some(&cluster), &[Arc::new(x)], Recorded::Of("apps/x")).unwrap_err();
-        assert_eq!(told.reason, Reason::TENANT_NAME_TAKEN);
-        assert!(told.message.contains("apps/x"), "{}", told.message);
+        assert!(verdict(&x, Some(&cluster), &[Arc::new(y.clone())], NameOwner::Own).is_ok());
+        let rejection = verdict(&y, Some(&cluster), &[Arc::new(x)], NameOwner::Other("apps/x")).unwrap_err();
+        assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);
+        assert!(rejection.message.contains("apps/x"), "{}", rejection.message);
     }
 }

@@ -14,7 +14,7 @@ use kvfleet_crds::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{CHART, DEFINITIONS, EVERYTHING, dry_run, helm, kind, objects, place::Place};
+use crate::{ALL_VALUES, CHART, CRD_LOCK, dry_run, env::TestEnv, helm, kind, objects};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -42,53 +42,56 @@ pub fn source(version: &str) -> Result<TempDir> {
 }
 
 #[tokio::test]
-async fn values_of_a_release_give_the_same_objects_as_a_file_and_reused() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
+async fn released_values_render_the_same_from_file_and_reused() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
     for version in versions()? {
-        let (place, source) = (Place::new("values").await?, source(&version)?);
+        let (env, source) = (TestEnv::new("values").await?, source(&version)?);
         let values = source.path().join("charts/kvfleet/values.yaml");
-        let kept = fs::read(format!("{CHART}/defaults/{version}.yaml"))?;
+        let defaults = fs::read(format!("{CHART}/defaults/{version}.yaml"))?;
         ensure!(
-            kept == fs::read(&values)?,
+            defaults == fs::read(&values)?,
             "the chart's defaults/{version}.yaml is not that release's"
         );
         // `--reuse-values` puts the release's defaults in the place of the chart's.
-        let reusing = source.path().join("reusing");
-        ensure!(Command::new("cp").arg("-R").arg(CHART).arg(&reusing).status()?.success());
-        fs::copy(&values, reusing.join("values.yaml"))?;
-        let (reusing, file) = (reusing.to_str().unwrap(), format!("--values={}", values.display()));
-        for own in [
+        let reuse_chart = source.path().join("reusing");
+        ensure!(Command::new("cp").arg("-R").arg(CHART).arg(&reuse_chart).status()?.success());
+        fs::copy(&values, reuse_chart.join("values.yaml"))?;
+        let (reuse_chart, file) = (reuse_chart.to_str().unwrap(), format!("--values={}", values.display()));
+        for overrides in [
             "--set=logLevel=info",
-            EVERYTHING,
+            ALL_VALUES,
             "--set=crds.keep=false,metrics.tenants=false,revisionHistoryLimit=0,dashboards.enabled=true,priorityClassName=",
             "--set=resources.limits=null,podSecurityContext=null,containerSecurityContext.capabilities=null",
             r"--set=nodeSelector.kubernetes\.io/os=null",
         ] {
-            let given = helm(&place.namespace, &["template", "rendered", CHART, &file, own])?;
-            let reused = helm(&place.namespace, &["template", "rendered", reusing, own])?;
-            let difference = given.lines().zip(reused.lines()).find(|(given, reused)| given != reused);
-            ensure!(given == reused, "{version} with {own}: {difference:?}");
+            let from_file = helm(&env.namespace, &["template", "rendered", CHART, &file, overrides])?;
+            let reused = helm(&env.namespace, &["template", "rendered", reuse_chart, overrides])?;
+            let difference = from_file
+                .lines()
+                .zip(reused.lines())
+                .find(|(from_file, reused)| from_file != reused);
+            ensure!(from_file == reused, "{version} with {overrides}: {difference:?}");
         }
-        for object in objects(&helm(&place.namespace, &["template", "rendered", reusing])?)? {
-            let what = format!("{} {} with the values of {version}", kind(&object), object.name_any());
-            dry_run(&place, &object).await.context(what)?;
+        for object in objects(&helm(&env.namespace, &["template", "rendered", reuse_chart])?)? {
+            let description = format!("{} {} with the values of {version}", kind(&object), object.name_any());
+            dry_run(&env, &object).await.context(description)?;
         }
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn an_installed_release_is_upgraded_with_reused_values() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
+async fn installed_release_upgrades_with_reused_values() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
     for version in versions()? {
-        let (place, source) = (Place::new("reuse").await?, source(&version)?);
-        let helm = |arguments: &[&str]| helm(&place.namespace, arguments);
+        let (env, source) = (TestEnv::new("reuse").await?, source(&version)?);
+        let helm = |arguments: &[&str]| helm(&env.namespace, arguments);
         let chart = format!("{}/charts/kvfleet", source.path().display());
-        let own = format!(
+        let overrides = format!(
             "--set=watchNamespaces={{{}}},crds.install=false,resources.limits=null",
-            place.namespace
+            env.namespace
         );
-        helm(&["install", "reused", &chart, &own, "--no-hooks"])?;
+        helm(&["install", "reused", &chart, &overrides, "--no-hooks"])?;
         // The second upgrade starts from what the first has stored.
         for _ in 0..2 {
             helm(&["upgrade", "reused", CHART, "--reuse-values", "--no-hooks"])?;
@@ -106,8 +109,8 @@ async fn an_installed_release_is_upgraded_with_reused_values() -> Result<()> {
 }
 
 #[tokio::test]
-async fn examples_of_a_release_are_stored_whole_and_accepted_by_the_operator() -> Result<()> {
-    let _alone = DEFINITIONS.lock().await;
+async fn released_examples_are_stored_intact_and_accepted() -> Result<()> {
+    let _guard = CRD_LOCK.lock().await;
     for version in versions()? {
         let source = source(&version)?;
         let mut files: Vec<_> = fs::read_dir(source.path().join("examples"))?.collect::<Result<_, _>>()?;
@@ -123,37 +126,43 @@ async fn examples_of_a_release_are_stored_whole_and_accepted_by_the_operator() -
 
 /// No pod runs here, so an accepted KvCluster waits for its members, and an accepted Tenant for its cluster.
 async fn apply(example: &Path) -> Result<()> {
-    let place = Place::new("examples").await?;
-    let operator = place.operate();
+    let env = TestEnv::new("examples").await?;
+    let operator = env.start_operator();
     for object in objects(&fs::read_to_string(example)?)? {
         let name = object.name_any();
-        let stored = create_strictly(&place, &object).await?;
-        ensure!(covers(&stored["spec"], &object.data["spec"]), "{name} is stored as {stored}");
+        let stored = create_strictly(&env, &object).await?;
+        ensure!(
+            contains_fields(&stored["spec"], &object.data["spec"]),
+            "{name} is stored as {stored}"
+        );
         let read = match kind(&object) {
             "KvCluster" => {
                 let is_forming = |cluster: &KvCluster| {
                     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
                     find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "Forming")
                 };
-                json!(place.until(&name, "Forming", |cluster| cluster.is_some_and(is_forming)).await?)
+                json!(env.wait_for(&name, "Forming", |cluster| cluster.is_some_and(is_forming)).await?)
             }
             _ => {
                 let is_waiting = |tenant: &Tenant| {
                     let conditions = tenant.status.as_ref().map_or(&[][..], |status| &status.conditions);
                     find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "ClusterUnavailable")
                 };
-                json!(place.until(&name, "waiting", |tenant| tenant.is_some_and(is_waiting)).await?)
+                json!(env.wait_for(&name, "waiting", |tenant| tenant.is_some_and(is_waiting)).await?)
             }
         };
         // The operator's types leave defaults out, which the API server puts back.
-        let again = json!({ "apiVersion": read["apiVersion"], "kind": read["kind"], "metadata": { "name": format!("{name}-read") }, "spec": read["spec"] });
+        let round_trip = json!({ "apiVersion": read["apiVersion"], "kind": read["kind"], "metadata": { "name": format!("{name}-read") }, "spec": read["spec"] });
         let parameters = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        let api = Api::<DynamicObject>::namespaced_with(place.client.clone(), &place.namespace, &resource(&object));
-        let again = api.create(&parameters, &serde_json::from_value(again)?).await?;
-        ensure!(covers(&again.data["spec"], &object.data["spec"]), "{name} is read as {read}");
+        let api = Api::<DynamicObject>::namespaced_with(env.client.clone(), &env.namespace, &resource(&object));
+        let round_trip = api.create(&parameters, &serde_json::from_value(round_trip)?).await?;
+        ensure!(
+            contains_fields(&round_trip.data["spec"], &object.data["spec"]),
+            "{name} is read as {read}"
+        );
     }
     operator.stop().await
 }
@@ -165,8 +174,8 @@ fn resource(object: &DynamicObject) -> ApiResource {
     }
 }
 
-async fn create_strictly(place: &Place, object: &DynamicObject) -> Result<Value> {
-    let api = Api::<DynamicObject>::namespaced_with(place.client.clone(), &place.namespace, &resource(object));
+async fn create_strictly(env: &TestEnv, object: &DynamicObject) -> Result<Value> {
+    let api = Api::<DynamicObject>::namespaced_with(env.client.clone(), &env.namespace, &resource(object));
     let parameters = kube::api::PatchParams::apply("kvfleet-tests").validation_strict();
     Ok(api
         .patch(&object.name_any(), &parameters, &kube::api::Patch::Apply(object))
@@ -175,11 +184,11 @@ async fn create_strictly(place: &Place, object: &DynamicObject) -> Result<Value>
 }
 
 /// Whether every field of `written` has the same value in `stored`. A quantity may be a number or a string.
-fn covers(stored: &Value, written: &Value) -> bool {
+fn contains_fields(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
-        (_, Value::Object(fields)) => fields.iter().all(|(name, field)| covers(&stored[name], field)),
+        (_, Value::Object(fields)) => fields.iter().all(|(name, field)| contains_fields(&stored[name], field)),
         (Value::Array(stored), Value::Array(items)) => {
-            stored.len() == items.len() && stored.iter().zip(items).all(|(stored, item)| covers(stored, item))
+            stored.len() == items.len() && stored.iter().zip(items).all(|(stored, item)| contains_fields(stored, item))
         }
         (Value::String(text), Value::Number(number)) => *text == number.to_string(),
         _ => stored == written,

@@ -4,19 +4,19 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{Json, POD},
-    rig::webhook::{self, MIRROR},
-    run::Run,
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    harness::webhook::{self, MIRROR},
+    objects::{JsonExt, POD},
+    run::TestRun,
 };
 
-async fn stays_as_it_is(run: &Run<'_>) -> Result<()> {
+async fn assert_undisturbed(run: &TestRun<'_>) -> Result<()> {
     run.fixed_point(converged).await?;
     let pod = run.get(POD, "prod-s0-0")?;
     ensure!(pod.text("/spec/containers/0/image").starts_with(MIRROR), "the webhook did not run");
-    ensure!(run.site.borrow().starts == 3, "a member was restarted");
-    let image = run.site.borrow().cluster().text("/status/shards/0/image").to_owned();
+    ensure!(run.state.borrow().starts == 3, "a member was restarted");
+    let image = run.state.borrow().cluster().text("/status/shards/0/image").to_owned();
     ensure!(image == "example.org/kvnode:1.0.0", "status names {image}");
     for reason in ["UpgradeAvailable", "EditReverted"] {
         let events = run.events(reason).await?;
@@ -26,15 +26,15 @@ async fn stays_as_it_is(run: &Run<'_>) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_mutating_webhook_restarts_no_member() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let runs = [Run::new(&fleet, 0).await?, Run::new(&fleet, 1).await?];
+async fn mutating_webhook_restarts_no_member() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let runs = [TestRun::new(&fleet, 0).await?, TestRun::new(&fleet, 1).await?];
     webhook::start(&fleet.plane.rest, &runs[1].namespace).await?;
     for run in &runs {
         run.create_cluster().await?;
     }
     for run in &runs {
-        stays_as_it_is(run).await?;
+        assert_undisturbed(run).await?;
     }
 
     // The pods of an earlier operator do not name their image.
@@ -48,7 +48,7 @@ async fn a_mutating_webhook_restarts_no_member() -> Result<()> {
     }
     fleet.operator.start();
     for run in &runs {
-        stays_as_it_is(run).await?;
+        assert_undisturbed(run).await?;
     }
     Ok(())
 }

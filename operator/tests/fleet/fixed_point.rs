@@ -6,32 +6,32 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    objects::{CLUSTER, Json, KINDS, POD, TENANT},
-    world::site::Site,
+    objects::{CLUSTER, JsonExt, KINDS, POD, TENANT},
+    simulator::state::SimState,
 };
 
 /// Of these only their presence counts.
-const VARYING: [&str; 4] = ["clusterIP", "clusterIPs", "controller-revision-hash", "trustRotatedAt"];
+const VOLATILE_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "controller-revision-hash", "trustRotatedAt"];
 
 /// One line for each value.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct FixedPoint(BTreeSet<String>);
 
 impl FixedPoint {
-    pub fn of(site: &Site, namespace: &str) -> Self {
+    pub fn capture(state: &SimState, namespace: &str) -> Self {
         let mut lines = Vec::new();
         for kind in KINDS {
-            lines.push(format!("{}: {}", kind.name, site.all(kind).count()));
-            for object in site.all(kind) {
+            lines.push(format!("{}: {}", kind.name, state.all(kind).count()));
+            for object in state.all(kind) {
                 let (path, metadata) = (format!("{} {}", kind.name, object.name()), &object["metadata"]);
                 let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
                 labels.remove("kvfleet.dev/role");
                 let owners: BTreeSet<_> = metadata.items("/ownerReferences").map(|owner| owner.text("/name")).collect();
-                let kept = json!({
+                let fields = json!({
                     "labels": labels, "owners": owners, "finalizers": metadata["finalizers"], "deleted": object.is_deleted(),
                     "spec": object.at(if kind == POD { "/spec/containers" } else { "/spec" }), "subjects": object["subjects"],
                 });
-                flatten(&path, &kept, &mut lines);
+                flatten(&path, &fields, &mut lines);
                 for field in ["/metadata/annotations", "/data"] {
                     let entries = object.at(field).as_object().into_iter().flatten();
                     // Only pods that were slow to mount a Secret get this one.
@@ -46,7 +46,7 @@ impl FixedPoint {
                 }
             }
         }
-        for (shard, group) in &site.groups {
+        for (shard, group) in &state.groups {
             lines.extend(
                 group
                     .members
@@ -72,12 +72,12 @@ impl FixedPoint {
         )
     }
 
-    pub fn is(&self, wanted: &Self) -> Result<()> {
-        let (missing, surplus): (Vec<_>, Vec<_>) = (
-            wanted.0.difference(&self.0).take(8).collect(),
-            self.0.difference(&wanted.0).take(8).collect(),
+    pub fn ensure_equals(&self, expected: &Self) -> Result<()> {
+        let (missing, extra): (Vec<_>, Vec<_>) = (
+            expected.0.difference(&self.0).take(8).collect(),
+            self.0.difference(&expected.0).take(8).collect(),
         );
-        ensure!(self == wanted, "another fixed point: it lacks {missing:#?} and has {surplus:#?}");
+        ensure!(self == expected, "another fixed point: it lacks {missing:#?} and has {extra:#?}");
         Ok(())
     }
 }
@@ -86,7 +86,7 @@ fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
             for (key, field) in fields {
-                let field = if VARYING.contains(&key.as_str()) {
+                let field = if VOLATILE_FIELDS.contains(&key.as_str()) {
                     &Value::Bool(true)
                 } else {
                     field

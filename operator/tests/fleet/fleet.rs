@@ -6,48 +6,48 @@ use anyhow::Result;
 use tokio::net::TcpListener;
 
 use crate::{
-    rig::{
+    harness::{
         control_plane::{ControlPlane, client},
         crash_points::CrashPoints,
-        operator::Operator,
-        proxy::Proxy,
+        operator::OperatorProcess,
+        proxy::FaultProxy,
     },
-    world::World,
+    simulator::Simulator,
 };
 
 /// How the operator reaches the API server.
 #[derive(PartialEq, Eq)]
-pub enum Route {
+pub enum ApiRoute {
     /// Over TLS, as in a cluster: for figures.
     Direct,
     Proxied,
 }
 
 pub struct Fleet {
-    pub operator: Arc<Operator>,
+    pub operator: Arc<OperatorProcess>,
     pub crash_points: Arc<CrashPoints>,
-    pub proxy: Arc<Proxy>,
-    pub world: Arc<World>,
+    pub proxy: Arc<FaultProxy>,
+    pub simulator: Arc<Simulator>,
     pub plane: ControlPlane,
 }
 
 impl Fleet {
-    pub async fn start(route: Route) -> Result<Self> {
+    pub async fn start(route: ApiRoute) -> Result<Self> {
         let plane = Box::pin(ControlPlane::start()).await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}", listener.local_addr()?);
         let upstream = client(plane.kubeconfig(None).await?).await?;
-        let kubeconfig = plane.kubeconfig((route == Route::Proxied).then_some(&url)).await?;
-        let operator = Arc::new(Operator::new(kubeconfig, plane.file("operator.log")));
+        let kubeconfig = plane.kubeconfig((route == ApiRoute::Proxied).then_some(&url)).await?;
+        let operator = Arc::new(OperatorProcess::new(kubeconfig, plane.file("operator.log")));
         let crash_points = Arc::new(CrashPoints::new(operator.clone()));
-        let proxy = Proxy::start(listener, upstream, crash_points.clone());
-        let world = World::start(plane.rest.clone(), crash_points.clone());
+        let proxy = FaultProxy::start(listener, upstream, crash_points.clone());
+        let simulator = Simulator::start(plane.rest.clone(), crash_points.clone());
         operator.start();
         Ok(Fleet {
             operator,
             crash_points,
             proxy,
-            world,
+            simulator,
             plane,
         })
     }

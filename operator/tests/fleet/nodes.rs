@@ -4,42 +4,42 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{Json, POD},
-    run::Run,
-    world::site::Site,
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{JsonExt, POD},
+    run::TestRun,
+    simulator::state::SimState,
 };
 
 #[tokio::test]
-async fn a_pod_goes_by_force_only_when_it_is_silent_and_its_node_is_gone() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::new(&fleet, 0).await?;
+async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
     run.create_cluster().await?;
     run.edit_cluster(json!({ "replicas": 5 })).await?;
     run.fixed_point(converged).await?;
     // The last is silent without a node. The others come before it in the plan: one is silent on node-0, one answers without a node.
-    let [silent, answering, lost] = ["prod-s0-0", "prod-s0-1", "prod-s0-2"].map(|name| run.get(POD, name).unwrap());
+    let [unresponsive, responsive, lost] = ["prod-s0-0", "prod-s0-1", "prod-s0-2"].map(|name| run.get(POD, name).unwrap());
     for node in ["node-1", "node-2"] {
         let path = format!("/api/v1/nodes/{node}");
         fleet.plane.rest.call("DELETE", &path, &json!({})).await?;
     }
-    run.site.send_modify(|site| {
-        site.processes.remove(silent.uid());
-        site.processes.remove(lost.uid());
-        site.cut_off.insert(lost.uid().to_owned());
-        site.advance();
+    run.state.send_modify(|state| {
+        state.processes.remove(unresponsive.uid());
+        state.processes.remove(lost.uid());
+        state.unreachable_pods.insert(lost.uid().to_owned());
+        state.advance();
     });
-    let serves = |pod: &Value| pod.at("/status/containerStatuses/0/ready") == true;
-    let is_there = |site: &Site, pod: &Value| site.current(POD, pod).is_some();
-    run.until_so("the pod without a node is gone", &|site| !is_there(site, &lost))
+    let is_ready = |pod: &Value| pod.at("/status/containerStatuses/0/ready") == true;
+    let exists = |state: &SimState, pod: &Value| state.current(POD, pod).is_some();
+    run.wait_for("the pod without a node is gone", &|state| !exists(state, &lost))
         .await?;
-    run.until_so("its successor serves", &|site| site.get(POD, lost.name()).is_some_and(serves))
+    run.wait_for("its successor serves", &|state| state.get(POD, lost.name()).is_some_and(is_ready))
         .await?;
-    run.until_event("NodeGone", "node.kubernetes.io/out-of-service").await?;
-    for pod in [&silent, &answering] {
-        ensure!(is_there(&run.site.borrow(), pod), "{} was deleted", pod.name());
+    run.wait_for_event("NodeGone", "node.kubernetes.io/out-of-service").await?;
+    for pod in [&unresponsive, &responsive] {
+        ensure!(exists(&run.state.borrow(), pod), "{} was deleted", pod.name());
     }
-    run.delete(POD, silent.name()).await?;
-    run.until(&converged).await
+    run.delete(POD, unresponsive.name()).await?;
+    run.wait_until(&converged).await
 }

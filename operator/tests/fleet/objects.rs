@@ -4,34 +4,45 @@ use hyper::Request;
 use serde_json::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Kind {
+pub struct ObjectKind {
     pub name: &'static str,
     pub version: &'static str,
 }
 
-pub const CLUSTER: Kind = Kind::new("kvfleet.dev/v1alpha1", "KvCluster");
-pub const TENANT: Kind = Kind::new("kvfleet.dev/v1alpha1", "Tenant");
-pub const POD: Kind = Kind::new("v1", "Pod");
-pub const CLAIM: Kind = Kind::new("v1", "PersistentVolumeClaim");
-pub const SECRET: Kind = Kind::new("v1", "Secret");
-pub const CONFIG_MAP: Kind = Kind::new("v1", "ConfigMap");
-pub const SERVICE: Kind = Kind::new("v1", "Service");
-pub const ACCOUNT: Kind = Kind::new("v1", "ServiceAccount");
-pub const SET: Kind = Kind::new("apps/v1", "StatefulSet");
-pub const BUDGET: Kind = Kind::new("policy/v1", "PodDisruptionBudget");
-pub const POLICY: Kind = Kind::new("networking.k8s.io/v1", "NetworkPolicy");
-pub const BINDING: Kind = Kind::new("rbac.authorization.k8s.io/v1", "RoleBinding");
-pub const KINDS: [Kind; 12] = [
-    CLUSTER, TENANT, POD, CLAIM, SECRET, CONFIG_MAP, SERVICE, ACCOUNT, SET, BUDGET, POLICY, BINDING,
+pub const CLUSTER: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvCluster");
+pub const TENANT: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "Tenant");
+pub const POD: ObjectKind = ObjectKind::new("v1", "Pod");
+pub const PVC: ObjectKind = ObjectKind::new("v1", "PersistentVolumeClaim");
+pub const SECRET: ObjectKind = ObjectKind::new("v1", "Secret");
+pub const CONFIG_MAP: ObjectKind = ObjectKind::new("v1", "ConfigMap");
+pub const SERVICE: ObjectKind = ObjectKind::new("v1", "Service");
+pub const SERVICE_ACCOUNT: ObjectKind = ObjectKind::new("v1", "ServiceAccount");
+pub const STS: ObjectKind = ObjectKind::new("apps/v1", "StatefulSet");
+pub const PDB: ObjectKind = ObjectKind::new("policy/v1", "PodDisruptionBudget");
+pub const NETWORK_POLICY: ObjectKind = ObjectKind::new("networking.k8s.io/v1", "NetworkPolicy");
+pub const ROLE_BINDING: ObjectKind = ObjectKind::new("rbac.authorization.k8s.io/v1", "RoleBinding");
+pub const KINDS: [ObjectKind; 12] = [
+    CLUSTER,
+    TENANT,
+    POD,
+    PVC,
+    SECRET,
+    CONFIG_MAP,
+    SERVICE,
+    SERVICE_ACCOUNT,
+    STS,
+    PDB,
+    NETWORK_POLICY,
+    ROLE_BINDING,
 ];
 
-impl Kind {
+impl ObjectKind {
     const fn new(version: &'static str, name: &'static str) -> Self {
-        Kind { name, version }
+        ObjectKind { name, version }
     }
 
     pub fn path(self, namespace: &str, name: &str) -> String {
-        format!("{}/{name}", collection(self.version, self.name, namespace))
+        format!("{}/{name}", collection_path(self.version, self.name, namespace))
     }
 }
 
@@ -41,7 +52,7 @@ pub fn plural(kind: &str) -> String {
         .replace("classs", "classes")
 }
 
-fn collection(version: &str, kind: &str, namespace: &str) -> String {
+fn collection_path(version: &str, kind: &str, namespace: &str) -> String {
     let root = if version == "v1" { "api" } else { "apis" };
     match namespace {
         "" => format!("/{root}/{version}/{}", plural(kind)),
@@ -50,7 +61,7 @@ fn collection(version: &str, kind: &str, namespace: &str) -> String {
 }
 
 /// Reads by JSON pointer. What is missing is null, empty or 0.
-pub trait Json {
+pub trait JsonExt {
     fn at(&self, pointer: &str) -> &Value;
 
     fn text(&self, pointer: &str) -> &str {
@@ -93,23 +104,23 @@ pub trait Json {
     }
 }
 
-impl Json for Value {
+impl JsonExt for Value {
     fn at(&self, pointer: &str) -> &Value {
         self.pointer(pointer).unwrap_or(&Value::Null)
     }
 }
 
 #[derive(Clone)]
-pub struct Rest(pub kube::Client);
+pub struct RestClient(pub kube::Client);
 
-impl Rest {
+impl RestClient {
     pub async fn call(&self, method: &str, path: &str, body: &Value) -> kube::Result<Value> {
-        let media = if method == "PATCH" {
+        let content_type = if method == "PATCH" {
             "application/merge-patch+json"
         } else {
             "application/json"
         };
-        self.send(method, path, media, body).await
+        self.send(method, path, content_type, body).await
     }
 
     /// A server-side apply under the operator's field manager.
@@ -118,8 +129,8 @@ impl Rest {
         self.send("PATCH", &path, "application/apply-patch+yaml", object).await
     }
 
-    async fn send(&self, method: &str, path: &str, media: &str, body: &Value) -> kube::Result<Value> {
-        let request = Request::builder().method(method).uri(path).header("content-type", media);
+    async fn send(&self, method: &str, path: &str, content_type: &str, body: &Value) -> kube::Result<Value> {
+        let request = Request::builder().method(method).uri(path).header("content-type", content_type);
         let body = if body.is_null() {
             Vec::new()
         } else {
@@ -129,7 +140,7 @@ impl Rest {
     }
 
     pub async fn create(&self, object: &Value) -> kube::Result<Value> {
-        let path = collection(object.text("/apiVersion"), object.text("/kind"), object.text("/metadata/namespace"));
+        let path = collection_path(object.text("/apiVersion"), object.text("/kind"), object.text("/metadata/namespace"));
         self.call("POST", &format!("{path}?fieldValidation=Strict"), object).await
     }
 

@@ -5,15 +5,15 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use crate::{
-    fleet::{Fleet, Route},
-    objects::{CLUSTER, Json},
-    rig::operator::command,
-    run::Run,
-    world::site::PROD,
+    fleet::{ApiRoute, Fleet},
+    harness::operator::command,
+    objects::{CLUSTER, JsonExt},
+    run::TestRun,
+    simulator::state::PROD,
 };
 
 /// Whether it succeeded, and all that it printed.
-async fn plan(run: &Run<'_>, spec: &str) -> Result<(bool, String)> {
+async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
     let (mut command, manifest) = (command(&run.fleet.plane.file("kubeconfig")), run.fleet.plane.file("edit.yaml"));
     std::fs::write(
         &manifest,
@@ -28,13 +28,13 @@ async fn plan(run: &Run<'_>, spec: &str) -> Result<(bool, String)> {
 }
 
 #[tokio::test]
-async fn the_steps_of_an_edit_are_printed_and_not_taken() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::new(&fleet, 0).await?;
+async fn plan_prints_steps_without_applying_them() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "replicas": 5, "storage": { "size": "1Gi" } }))
         .await?;
-    run.fixed_point(crate::expected::converged).await?;
-    for (spec, succeeds, words) in [
+    run.fixed_point(crate::convergence::converged).await?;
+    for (spec, succeeds, fragment) in [
         ("{replicas: 5, storage: {size: 1Gi}}", true, "no step"),
         ("{replicas: 5, storage: {size: 2Gi}}", true, "expanding the volume claims"),
         (
@@ -47,8 +47,8 @@ async fn the_steps_of_an_edit_are_printed_and_not_taken() -> Result<()> {
         ("{replicas: 2, storage: {size: 1Gi}}", false, "spec.replicas"),
         ("{replicas: 5, storage: {size: 1Gi, sise: 2Gi}}", false, "spec.storage.sise"),
     ] {
-        let (succeeded, printed) = plan(&run, spec).await?;
-        ensure!(succeeded == succeeds && printed.contains(words), "{spec}: {printed}");
+        let (succeeded, output) = plan(&run, spec).await?;
+        ensure!(succeeded == succeeds && output.contains(fragment), "{spec}: {output}");
     }
     ensure!(run.get(CLUSTER, PROD)?.generation() == 1, "the KvCluster was changed");
     Ok(())

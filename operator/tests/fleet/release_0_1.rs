@@ -5,12 +5,12 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{CLAIM, CLUSTER, Json, POD, SECRET, SET, TENANT},
-    run::Run,
-    tenants::{stored, told},
-    world::site::{PROD, Site},
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JsonExt, POD, PVC, SECRET, STS, TENANT},
+    run::TestRun,
+    simulator::state::{PROD, SimState},
+    tenants::{wait_for_reason, wait_for_stored},
 };
 
 const IMAGE: &str = "example.org/kvnode:0.1.0";
@@ -18,8 +18,8 @@ const IMAGE: &str = "example.org/kvnode:0.1.0";
 const SPEC_HASH: &str = "54cc803e2ca2f319";
 
 /// A cluster that names no image, with the annotations and the status that the operator of 0.1.0 leaves. No operator runs.
-async fn installed_by_0_1(fleet: &Fleet) -> Result<Run<'_>> {
-    let run = Run::new(fleet, 0).await?;
+async fn installed_by_0_1(fleet: &Fleet) -> Result<TestRun<'_>> {
+    let run = TestRun::new(fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "image": { "tag": "0.1.0" }, "storage": { "size": "1Gi" } }))
         .await?;
     run.create_tenant("acme", "Delete").await?;
@@ -27,20 +27,20 @@ async fn installed_by_0_1(fleet: &Fleet) -> Result<Run<'_>> {
     fleet.operator.kill();
     run.edit_cluster(json!({ "image": null })).await?;
 
-    let of_pods = json!({ "kvfleet.dev/spec-hash": SPEC_HASH, "kvfleet.dev/image": null });
+    let pod_annotations = json!({ "kvfleet.dev/spec-hash": SPEC_HASH, "kvfleet.dev/image": null });
     for ordinal in 0..3 {
-        let change = json!({ "metadata": { "annotations": of_pods } });
+        let change = json!({ "metadata": { "annotations": pod_annotations } });
         run.edit(POD, &format!("prod-s0-{ordinal}"), &change).await?;
     }
-    let mut set = run.get(SET, "prod-s0")?;
+    let mut set = run.get(STS, "prod-s0")?;
     set["metadata"]["annotations"] = json!({ "kvfleet.dev/image": IMAGE, "kvfleet.dev/members": "3" });
     set["spec"]["template"]["metadata"]["annotations"] = json!({ "kvfleet.dev/spec-hash": SPEC_HASH });
     set["metadata"].as_object_mut().unwrap().remove("resourceVersion");
-    let set = json!({ "apiVersion": SET.version, "kind": SET.name, "metadata": set["metadata"], "spec": set["spec"] });
+    let set = json!({ "apiVersion": STS.version, "kind": STS.name, "metadata": set["metadata"], "spec": set["spec"] });
     fleet
         .plane
         .rest
-        .apply_as_operator(&SET.path(&run.namespace, "prod-s0"), &set)
+        .apply_as_operator(&STS.path(&run.namespace, "prod-s0"), &set)
         .await?;
 
     let mut shard = run.get(CLUSTER, PROD)?.at("/status/shards/0").clone();
@@ -52,93 +52,93 @@ async fn installed_by_0_1(fleet: &Fleet) -> Result<Run<'_>> {
     Ok(run)
 }
 
-async fn until_told(run: &Run<'_>, reason: &str, words: &str) -> Result<()> {
-    run.until_so(&format!("the KvCluster says {reason}: {words}"), &|site| {
-        let is_current = |condition: &Value| condition.number("/observedGeneration") == site.cluster().generation();
-        let mut conditions = site.cluster().items("/status/conditions");
-        conditions.any(|condition| condition["reason"] == reason && condition.text("/message").contains(words) && is_current(condition))
+async fn wait_for_condition(run: &TestRun<'_>, reason: &str, fragment: &str) -> Result<()> {
+    run.wait_for(&format!("the KvCluster says {reason}: {fragment}"), &|state| {
+        let is_current = |condition: &Value| condition.number("/observedGeneration") == state.cluster().generation();
+        let mut conditions = state.cluster().items("/status/conditions");
+        conditions.any(|condition| condition["reason"] == reason && condition.text("/message").contains(fragment) && is_current(condition))
     })
     .await
 }
 
-fn runs(site: &Site, version: &str, members: usize) -> bool {
-    let serving = site.processes.values().filter(|process| site.is_serving(process));
+fn serves_version(state: &SimState, version: &str, members: usize) -> bool {
+    let serving = state.processes.values().filter(|process| state.is_serving(process));
     serving.filter(|process| process.version == version).count() == members
 }
 
 #[tokio::test]
-async fn members_of_0_1_are_taken_over_and_managed() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
+async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
     let run = installed_by_0_1(&fleet).await?;
     fleet.operator.start();
     run.fixed_point(converged).await?;
-    ensure!(run.site.borrow().starts == 3, "the new operator restarted a member");
-    ensure!(run.get(SET, "prod-s0")?.text("/spec/template/spec/containers/0/image") == IMAGE);
+    ensure!(run.state.borrow().starts == 3, "the new operator restarted a member");
+    ensure!(run.get(STS, "prod-s0")?.text("/spec/template/spec/containers/0/image") == IMAGE);
 
     run.create_tenant("second", "Retain").await?;
     run.edit_cluster(json!({ "replicas": 5, "limits": { "scanItems": 7 } })).await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
     run.edit_cluster(json!({ "replicas": 3, "resources": { "requests": { "memory": "100Mi" } } }))
         .await?;
-    run.until(&converged).await?;
-    let lost = run.get(CLAIM, "data-prod-s0-1")?;
-    run.delete(CLAIM, "data-prod-s0-1").await?;
+    run.wait_until(&converged).await?;
+    let lost = run.get(PVC, "data-prod-s0-1")?;
+    run.delete(PVC, "data-prod-s0-1").await?;
     run.delete(POD, "prod-s0-1").await?;
-    run.until_so("the member is replaced", &|site| {
-        site.current(CLAIM, &lost).is_none() && runs(site, "0.1.0", 3)
+    run.wait_for("the member is replaced", &|state| {
+        state.current(PVC, &lost).is_none() && serves_version(state, "0.1.0", 3)
     })
     .await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
 
     // A field that they cannot obey is reported, and holds up no other.
     let otlp = json!({ "endpoint": "http://collector:4318" });
     run.edit_cluster(json!({ "otlp": otlp, "limits": { "scanItems": 8, "longPoll": "5s" } }))
         .await?;
-    until_told(&run, "StopRequired", "cannot obey limits.longPoll, otlp").await?;
-    run.until_so("the other setting is in force", &|site| {
-        site.groups[&0].settings["settings"]["scanItems"] == 8
+    wait_for_condition(&run, "StopRequired", "cannot obey limits.longPoll, otlp").await?;
+    run.wait_for("the other setting is in force", &|state| {
+        state.groups[&0].settings["settings"]["scanItems"] == 8
     })
     .await?;
-    ensure!(!run.get(SET, "prod-s0")?.to_string().contains("otlp"));
+    ensure!(!run.get(STS, "prod-s0")?.to_string().contains("otlp"));
     let spec = json!({ "rateLimit": { "requestsPerSecond": 5 }, "access": "Suspended" });
     run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
-    told(&run, "acme", "InvalidSpec").await?;
+    wait_for_reason(&run, "acme", "InvalidSpec").await?;
     ensure!(run.get(TENANT, "acme")?["status"].to_string().contains("cannot obey rateLimit"));
-    stored(&run, "acme", "/config/limits/access", json!("Suspended")).await
+    wait_for_stored(&run, "acme", "/config/limits/access", json!("Suspended")).await
 }
 
 #[tokio::test]
-async fn a_newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
+async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
     let run = installed_by_0_1(&fleet).await?;
     let token = run.get(SECRET, "acme-kv-credentials")?["data"]["token"].clone();
     // Before this operator has recorded anything of the cluster.
     run.edit_cluster(json!({ "image": { "tag": "1.0.0" }, "limits": { "longPoll": "5s" } }))
         .await?;
     fleet.operator.start();
-    until_told(&run, "StopRequired", "spec.maintenance.hibernated").await?;
-    run.until_event("StopRequired", "the image example.org/kvnode:1.0.0 is not rolled out")
+    wait_for_condition(&run, "StopRequired", "spec.maintenance.hibernated").await?;
+    run.wait_for_event("StopRequired", "the image example.org/kvnode:1.0.0 is not rolled out")
         .await?;
     run.delete(POD, "prod-s0-1").await?;
-    run.until_so("the pod is back", &|site| site.starts == 4 && runs(site, "0.1.0", 3))
+    run.wait_for("the pod is back", &|state| state.starts == 4 && serves_version(state, "0.1.0", 3))
         .await?;
     run.edit(TENANT, "acme", &json!({ "spec": { "eviction": "LeastRecentlyUsed" } }))
         .await?;
-    told(&run, "acme", "InvalidSpec").await?;
+    wait_for_reason(&run, "acme", "InvalidSpec").await?;
 
-    run.give_up(POD);
+    run.allow_deletion(POD);
     run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await?;
-    run.until_so("no pod is left", &|site| site.all(POD).count() == 0).await?;
-    until_told(&run, "Hibernated", "").await?;
+    run.wait_for("no pod is left", &|state| state.all(POD).count() == 0).await?;
+    wait_for_condition(&run, "Hibernated", "").await?;
     run.edit_cluster(json!({ "maintenance": { "hibernated": false } })).await?;
     run.fixed_point(converged).await?;
-    ensure!(runs(&run.site.borrow(), "1.0.0", 3) && run.site.borrow().starts == 7);
-    ensure!(run.site.borrow().groups[&0].settings["settings"]["longPollMs"] == 5_000);
+    ensure!(serves_version(&run.state.borrow(), "1.0.0", 3) && run.state.borrow().starts == 7);
+    ensure!(run.state.borrow().groups[&0].settings["settings"]["longPollMs"] == 5_000);
     ensure!(run.get(SECRET, "acme-kv-credentials")?["data"]["token"] == token);
 
     run.edit_cluster(json!({ "image": { "tag": "0.1.0" } })).await?;
-    until_told(&run, "RolloutStuck", "cannot open the data").await?;
+    wait_for_condition(&run, "RolloutStuck", "cannot open the data").await?;
     run.delete(POD, "prod-s0-1").await?;
-    run.until_so("the pod is back", &|site| site.starts == 8 && runs(site, "1.0.0", 3))
+    run.wait_for("the pod is back", &|state| state.starts == 8 && serves_version(state, "1.0.0", 3))
         .await
 }

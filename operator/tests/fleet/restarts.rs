@@ -5,44 +5,45 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{CLUSTER, Json, SET},
-    run::Run,
-    world::site::PROD,
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JsonExt, STS},
+    run::TestRun,
+    simulator::state::PROD,
 };
 
 /// The world fails the test if two voters are down at once.
 #[tokio::test]
 async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::new(&fleet, 0).await?;
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
     run.create_cluster().await?;
-    run.until(&converged).await?;
-    let closed = format!("0 {} * * *", (Timestamp::now().as_second() / 3_600 + 12) % 24);
-    run.edit_cluster(json!({ "maintenance": { "window": { "schedule": closed, "duration": "1h" } } }))
+    run.wait_until(&converged).await?;
+    let closed_schedule = format!("0 {} * * *", (Timestamp::now().as_second() / 3_600 + 12) % 24);
+    run.edit_cluster(json!({ "maintenance": { "window": { "schedule": closed_schedule, "duration": "1h" } } }))
         .await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
 
     // The user's clock may be wrong.
     let annotations = json!({ "kubectl.kubernetes.io/restartedAt": "2001-01-01T00:00:00+01:00" });
     let restart = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
-    run.edit(SET, "prod-s0", &restart).await?;
-    run.until_event("RestartRequested", "prod-s0").await?;
-    run.until_so("the restart waits", &|site| {
-        site.cluster()
+    run.edit(STS, "prod-s0", &restart).await?;
+    run.wait_for_event("RestartRequested", "prod-s0").await?;
+    run.wait_for("the restart waits", &|state| {
+        state
+            .cluster()
             .at("/status/conditions")
             .to_string()
             .contains("waits for spec.maintenance.window")
     })
     .await?;
-    ensure!(run.site.borrow().starts == 3, "a member was restarted outside the window");
+    ensure!(run.state.borrow().starts == 3, "a member was restarted outside the window");
 
     fleet.operator.kill();
     run.edit_cluster(json!({ "maintenance": { "window": null } })).await?;
     fleet.operator.start();
     run.fixed_point(converged).await?;
-    let starts = run.site.borrow().starts;
+    let starts = run.state.borrow().starts;
     ensure!(starts == 6, "{starts} starts");
     let events = run.events("EditReverted").await?;
     ensure!(events.is_empty(), "{events:#?}");
@@ -50,24 +51,24 @@ async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -
 }
 
 #[tokio::test]
-async fn equal_values_restart_no_member() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::new(&fleet, 0).await?;
+async fn equivalent_values_restart_no_member() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
     let spec = json!({ "storage": { "size": "1Gi" }, "resources": { "requests": { "cpu": "1000m" }, "limits": { "memory": "1Gi" } } });
     run.create(CLUSTER, PROD, spec).await?;
     run.fixed_point(converged).await?;
-    let generation = run.get(SET, "prod-s0")?.generation();
+    let generation = run.get(STS, "prod-s0")?.generation();
     run.edit_cluster(json!({
         "resources": { "requests": { "cpu": 1 }, "limits": { "memory": "1024Mi" } },
         "replication": { "electionTimeout": "0s900ms", "compressAbove": 4096 },
     }))
     .await?;
     run.fixed_point(converged).await?;
-    ensure!(run.site.borrow().starts == 3, "a member was restarted");
-    ensure!(run.get(SET, "prod-s0")?.generation() == generation, "the StatefulSet was changed");
+    ensure!(run.state.borrow().starts == 3, "a member was restarted");
+    ensure!(run.get(STS, "prod-s0")?.generation() == generation, "the StatefulSet was changed");
 
     run.edit_cluster(json!({ "resources": { "requests": { "cpu": 2 } } })).await?;
     run.fixed_point(converged).await?;
-    ensure!(run.site.borrow().starts == 6, "another value was not rolled out");
+    ensure!(run.state.borrow().starts == 6, "another value was not rolled out");
     Ok(())
 }

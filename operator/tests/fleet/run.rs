@@ -7,41 +7,41 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    expected::converged,
+    convergence::converged,
     fixed_point::FixedPoint,
     fleet::Fleet,
-    objects::{CLUSTER, Json, Kind, POD, TENANT},
-    sizes::size,
-    world::site::{PROD, Shared, Site},
+    objects::{CLUSTER, JsonExt, ObjectKind, POD, TENANT},
+    params::env_or,
+    simulator::state::{PROD, SharedState, SimState},
 };
 
 /// How long nothing must change in a namespace that is at rest.
-const QUIET: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-pub struct Run<'a> {
+pub struct TestRun<'a> {
     pub fleet: &'a Fleet,
     pub namespace: String,
-    pub site: Shared,
+    pub state: SharedState,
 }
 
-impl<'a> Run<'a> {
+impl<'a> TestRun<'a> {
     pub async fn new(fleet: &'a Fleet, number: u64) -> Result<Self> {
         let namespace = format!("run-{number:04}");
         let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } });
         fleet.plane.rest.create(&object).await?;
-        Ok(Run {
+        Ok(TestRun {
             fleet,
-            site: fleet.world.site(&namespace),
+            state: fleet.simulator.namespace_state(&namespace),
             namespace,
         })
     }
 
     /// With a cluster of three and the Tenant `acme`, converged.
-    pub async fn serving(fleet: &'a Fleet, number: u64) -> Result<Self> {
-        let run = Run::new(fleet, number).await?;
+    pub async fn with_tenant(fleet: &'a Fleet, number: u64) -> Result<Self> {
+        let run = TestRun::new(fleet, number).await?;
         run.create_cluster().await?;
         run.create_tenant("acme", "Delete").await?;
-        run.until(&converged).await?;
+        run.wait_until(&converged).await?;
         Ok(run)
     }
 
@@ -55,14 +55,14 @@ impl<'a> Run<'a> {
     }
 
     /// Like every write here it returns when the world has seen it: no later wait is met by what was before.
-    pub async fn create(&self, kind: Kind, name: &str, spec: Value) -> Result<()> {
+    pub async fn create(&self, kind: ObjectKind, name: &str, spec: Value) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": self.namespace });
         let object = json!({ "apiVersion": kind.version, "kind": kind.name, "metadata": metadata, "spec": spec });
-        self.until_seen(kind, &self.fleet.plane.rest.create(&object).await?).await
+        self.wait_for_write(kind, &self.fleet.plane.rest.create(&object).await?).await
     }
 
-    pub async fn edit(&self, kind: Kind, name: &str, change: &Value) -> Result<()> {
-        self.until_seen(kind, &self.fleet.plane.rest.merge(&kind.path(&self.namespace, name), change).await?)
+    pub async fn edit(&self, kind: ObjectKind, name: &str, change: &Value) -> Result<()> {
+        self.wait_for_write(kind, &self.fleet.plane.rest.merge(&kind.path(&self.namespace, name), change).await?)
             .await
     }
 
@@ -70,12 +70,12 @@ impl<'a> Run<'a> {
         self.edit(CLUSTER, PROD, &json!({ "spec": spec })).await
     }
 
-    pub async fn delete(&self, kind: Kind, name: &str) -> Result<()> {
+    pub async fn delete(&self, kind: ObjectKind, name: &str) -> Result<()> {
         let object = self.get(kind, name)?;
-        self.site.send_modify(|site| {
-            site.given_up.insert(object.uid().to_owned());
+        self.state.send_modify(|state| {
+            state.deletable.insert(object.uid().to_owned());
             if object["spec"]["deletionPolicy"] == "Delete" {
-                site.erasable.insert(object.uid().to_owned());
+                state.erasable.insert(object.uid().to_owned());
             }
         });
         let options = json!({ "preconditions": { "uid": object.uid() } });
@@ -90,14 +90,14 @@ impl<'a> Run<'a> {
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             other => drop(other?),
         }
-        self.until_so("the deletion is seen", &|site| {
-            site.current(kind, &object).is_none_or(Json::is_deleted)
+        self.wait_for("the deletion is seen", &|state| {
+            state.current(kind, &object).is_none_or(JsonExt::is_deleted)
         })
         .await
     }
 
-    pub fn get(&self, kind: Kind, name: &str) -> Result<Value> {
-        self.site
+    pub fn get(&self, kind: ObjectKind, name: &str) -> Result<Value> {
+        self.state
             .borrow()
             .get(kind, name)
             .cloned()
@@ -105,48 +105,44 @@ impl<'a> Run<'a> {
     }
 
     /// What the test does next may take away all objects of this kind that are there now.
-    pub fn give_up(&self, kind: Kind) {
-        self.site.send_modify(|site| {
-            let uids: Vec<String> = site.all(kind).map(|object| object.uid().to_owned()).collect();
-            site.given_up.extend(uids);
+    pub fn allow_deletion(&self, kind: ObjectKind) {
+        self.state.send_modify(|state| {
+            let uids: Vec<String> = state.all(kind).map(|object| object.uid().to_owned()).collect();
+            state.deletable.extend(uids);
         });
     }
 
     /// What it converges to and stays at.
-    pub async fn fixed_point(&self, goal: fn(&Site) -> Result<()>) -> Result<FixedPoint> {
+    pub async fn fixed_point(&self, target: fn(&SimState) -> Result<()>) -> Result<FixedPoint> {
         for _ in 0..60 {
-            self.until(&goal).await?;
-            if timeout(QUIET, self.site.subscribe().changed()).await.is_err() {
-                return Ok(FixedPoint::of(&self.site.borrow(), &self.namespace));
+            self.wait_until(&target).await?;
+            if timeout(SETTLE_TIME, self.state.subscribe().changed()).await.is_err() {
+                return Ok(FixedPoint::capture(&self.state.borrow(), &self.namespace));
             }
         }
-        bail!("it does not come to rest\n{}", self.report())
+        bail!("it does not come to rest\n{}", self.diagnostics())
     }
 
-    pub async fn until_at(&self, goal: fn(&Site) -> Result<()>, point: &FixedPoint) -> Result<()> {
-        self.until(&|site| goal(site).and_then(|()| FixedPoint::of(site, &self.namespace).is(point)))
+    pub async fn wait_for_fixed_point(&self, target: fn(&SimState) -> Result<()>, point: &FixedPoint) -> Result<()> {
+        self.wait_until(&|state| target(state).and_then(|()| FixedPoint::capture(state, &self.namespace).ensure_equals(point)))
             .await
     }
 
-    pub async fn until_so(&self, what: &str, holds: &dyn Fn(&Site) -> bool) -> Result<()> {
-        self.until(&|site| holds(site).then_some(()).with_context(|| format!("not so: {what}")))
+    pub async fn wait_for(&self, description: &str, predicate: &dyn Fn(&SimState) -> bool) -> Result<()> {
+        self.wait_until(&|state| predicate(state).then_some(()).with_context(|| format!("not so: {description}")))
             .await
     }
 
-    pub async fn until(&self, goal: &dyn Fn(&Site) -> Result<()>) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(size("KVFLEET_PATIENCE_SECONDS", 300));
-        let mut changes = self.site.subscribe();
+    pub async fn wait_until(&self, target: &dyn Fn(&SimState) -> Result<()>) -> Result<()> {
+        let deadline = Instant::now() + Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300));
+        let mut changes = self.state.subscribe();
         loop {
             let violations = changes.borrow_and_update().violations.clone();
-            ensure!(violations.is_empty(), "{violations:#?}\n{}", self.report());
-            ensure!(
-                !self.fleet.operator.has_ended_by_itself(),
-                "the operator has ended\n{}",
-                self.report()
-            );
-            let Err(lack) = goal(&changes.borrow()) else { return Ok(()) };
-            ensure!(Instant::now() < deadline, "waited in vain: {lack}\n{}", self.report());
-            let _ = timeout(QUIET, changes.changed()).await;
+            ensure!(violations.is_empty(), "{violations:#?}\n{}", self.diagnostics());
+            ensure!(!self.fleet.operator.has_exited(), "the operator has ended\n{}", self.diagnostics());
+            let Err(error) = target(&changes.borrow()) else { return Ok(()) };
+            ensure!(Instant::now() < deadline, "waited in vain: {error}\n{}", self.diagnostics());
+            let _ = timeout(SETTLE_TIME, changes.changed()).await;
             // Changes come in bursts, and one look does for each.
             sleep(Duration::from_millis(2)).await;
         }
@@ -159,49 +155,53 @@ impl<'a> Run<'a> {
         Ok(events.items("/items").map(|event| event.text("/message").to_owned()).collect())
     }
 
-    pub async fn until_event(&self, reason: &str, words: &str) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(size("KVFLEET_PATIENCE_SECONDS", 300));
+    pub async fn wait_for_event(&self, reason: &str, fragment: &str) -> Result<()> {
+        let deadline = Instant::now() + Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300));
         loop {
             let events = self.events(reason).await?;
-            if events.iter().any(|message| message.contains(words)) {
+            if events.iter().any(|message| message.contains(fragment)) {
                 return Ok(());
             }
-            ensure!(Instant::now() < deadline, "no event {reason} says `{words}`: {events:#?}");
+            ensure!(Instant::now() < deadline, "no event {reason} says `{fragment}`: {events:#?}");
             sleep(Duration::from_millis(100)).await;
         }
     }
 
-    async fn until_seen(&self, kind: Kind, written: &Value) -> Result<()> {
+    async fn wait_for_write(&self, kind: ObjectKind, written: &Value) -> Result<()> {
         let version = |object: &Value| object.number("/metadata/resourceVersion");
-        let is_seen = |site: &Site| site.get(kind, written.name()).is_some_and(|seen| version(seen) >= version(written));
-        self.until_so("the write is seen", &is_seen).await
+        let is_observed = |state: &SimState| {
+            state
+                .get(kind, written.name())
+                .is_some_and(|observed| version(observed) >= version(written))
+        };
+        self.wait_for("the write is seen", &is_observed).await
     }
 
-    fn report(&self) -> String {
-        let site = self.site.borrow();
+    fn diagnostics(&self) -> String {
+        let state = self.state.borrow();
         let mut lines = vec![format!("in {}:", self.namespace)];
-        for object in site
+        for object in state
             .all(CLUSTER)
-            .chain(site.all(TENANT).filter(|tenant| !tenant.is_ready()).take(3))
-            .chain(site.all(POD))
+            .chain(state.all(TENANT).filter(|tenant| !tenant.is_ready()).take(3))
+            .chain(state.all(POD))
         {
-            let told = |condition: &Value| {
+            let describe = |condition: &Value| {
                 ["/type", "/status", "/reason", "/message"]
                     .map(|field| condition.text(field))
                     .join(" ")
             };
-            let conditions: Vec<_> = object.items("/status/conditions").map(told).collect();
+            let conditions: Vec<_> = object.items("/status/conditions").map(describe).collect();
             lines.push(format!("{}, generation {}: {conditions:?}", object.name(), object.generation()));
         }
-        for (id, member) in site.groups.values().flat_map(|group| &group.members) {
+        for (id, member) in state.groups.values().flat_map(|group| &group.members) {
             lines.push(format!(
                 "member {id} {}: voter {}, caught up {}",
                 member.name, member.voter, member.caught_up
             ));
         }
-        let refused = self.fleet.proxy.refused.lock().unwrap();
+        let rejections = self.fleet.proxy.rejections.lock().unwrap();
         lines.extend(
-            refused
+            rejections
                 .iter()
                 .filter(|line| line.contains(&self.namespace) || !line.contains("/namespaces/"))
                 .cloned(),

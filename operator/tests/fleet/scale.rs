@@ -9,77 +9,77 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{Json, SECRET, TENANT},
-    run::Run,
-    sizes::{has_bars, seeded, size},
-    world::{FOREIGN, site::Site},
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{JsonExt, SECRET, TENANT},
+    params::{enforces_limits, env_or, seeded_rng},
+    run::TestRun,
+    simulator::{FOREIGN, state::SimState},
 };
 
-const SIDE_BY_SIDE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// The bars that were missed. All figures are printed before the test fails.
 #[derive(Default)]
-struct Figures(Vec<&'static str>);
+struct Measurements(Vec<&'static str>);
 
-impl Figures {
-    fn note(&mut self, what: &'static str, figure: f64, bar: f64) {
-        println!("{what}: {figure:.2} (bar: {bar})");
-        self.0.extend((has_bars() && figure > bar).then_some(what));
+impl Measurements {
+    fn record(&mut self, name: &'static str, value: f64, limit: f64) {
+        println!("{name}: {value:.2} (bar: {limit})");
+        self.0.extend((enforces_limits() && value > limit).then_some(name));
     }
 }
 
 #[tokio::test]
-async fn a_fleet_converges_and_costs_no_write_at_rest() -> Result<()> {
-    let (clusters, tenants) = (size("KVFLEET_CLUSTERS", 4), size("KVFLEET_TENANTS", 20));
+async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
+    let (clusters, tenants) = (env_or("KVFLEET_CLUSTERS", 4), env_or("KVFLEET_TENANTS", 20));
     ensure!(
         clusters > 0 && tenants >= clusters,
         "give at least one cluster, and one tenant for each"
     );
-    let rest = Duration::from_secs(size("KVFLEET_REST_SECONDS", 3));
-    let (fleet, mut figures) = (Fleet::start(Route::Direct).await?, Figures::default());
+    let idle_time = Duration::from_secs(env_or("KVFLEET_REST_SECONDS", 3));
+    let (fleet, mut measurements) = (Fleet::start(ApiRoute::Direct).await?, Measurements::default());
     let operator = &fleet.operator;
 
-    add_foreign(&fleet, size("KVFLEET_FOREIGN", 20)).await?;
+    create_foreign_objects(&fleet, env_or("KVFLEET_FOREIGN", 20)).await?;
     // So that it meets them in its first lists.
     operator.kill();
     operator.start();
-    sleep(rest / 6).await;
-    figures.note("idle beside foreign objects, MiB resident", operator.mebibytes("VmRSS"), 20.0);
+    sleep(idle_time / 6).await;
+    measurements.record("idle beside foreign objects, MiB resident", operator.memory_mib("VmRSS"), 20.0);
 
-    let (begun, moment) = (Instant::now(), now());
+    let (start, since) = (Instant::now(), now());
     let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, (tenants + number) / clusters));
-    let runs: Vec<Run> = runs.buffer_unordered(SIDE_BY_SIDE).try_collect().await?;
-    let (took, writes) = (begun.elapsed(), fleet.plane.writes_since(&moment)?.len());
-    println!("{clusters} clusters and {tenants} tenants: Ready after {took:.1?} and {writes} writes");
+    let runs: Vec<TestRun> = runs.buffer_unordered(CONCURRENCY).try_collect().await?;
+    let (elapsed, writes) = (start.elapsed(), fleet.plane.writes_since(&since)?.len());
+    println!("{clusters} clusters and {tenants} tenants: Ready after {elapsed:.1?} and {writes} writes");
     ensure!(writes > 0, "the audit log does not show the operator's writes");
     for run in &runs {
-        let is_counted = |site: &Site| site.cluster()["status"]["tenants"] == site.all(TENANT).count();
-        run.until_so("status counts the tenants", &is_counted).await?;
+        let is_counted = |state: &SimState| state.cluster()["status"]["tenants"] == state.all(TENANT).count();
+        run.wait_for("status counts the tenants", &is_counted).await?;
     }
     runs[runs.len() - 1].fixed_point(converged).await?;
 
-    let (moment, used) = (now(), operator.processor_time());
-    sleep(rest).await;
-    figures.note(
+    let (since, cpu_before) = (now(), operator.cpu_time());
+    sleep(idle_time).await;
+    measurements.record(
         "at rest, % of a core",
-        100.0 * (operator.processor_time() - used).div_duration_f64(rest),
+        100.0 * (operator.cpu_time() - cpu_before).div_duration_f64(idle_time),
         10.0,
     );
-    figures.note("at rest, MiB resident", operator.mebibytes("VmRSS"), 100.0);
-    let writes = fleet.plane.writes_since(&moment)?;
-    println!("at rest, writes in {rest:?}: {} (bar: 0)", writes.len());
+    measurements.record("at rest, MiB resident", operator.memory_mib("VmRSS"), 100.0);
+    let writes = fleet.plane.writes_since(&since)?;
+    println!("at rest, writes in {idle_time:?}: {} (bar: 0)", writes.len());
 
-    let [of_clusters, of_tenants] = latencies(&runs).await?;
-    figures.note("edit of a KvCluster until its members have it, p99, s", of_clusters, 2.0);
-    figures.note("edit of a Tenant until its members have it, p99, s", of_tenants, 2.0);
-    println!("peak, MiB resident: {:.2}", operator.mebibytes("VmHWM"));
+    let [cluster_p99, tenant_p99] = latencies(&runs).await?;
+    measurements.record("edit of a KvCluster until its members have it, p99, s", cluster_p99, 2.0);
+    measurements.record("edit of a Tenant until its members have it, p99, s", tenant_p99, 2.0);
+    println!("peak, MiB resident: {:.2}", operator.memory_mib("VmHWM"));
     for run in &runs {
-        run.until(&converged).await?;
+        run.wait_until(&converged).await?;
     }
     ensure!(writes.is_empty(), "writes at rest: {:#?}", &writes[..writes.len().min(10)]);
-    ensure!(figures.0.is_empty(), "bars missed: {:?}", figures.0);
+    ensure!(measurements.0.is_empty(), "bars missed: {:?}", measurements.0);
     Ok(())
 }
 
@@ -88,54 +88,54 @@ fn now() -> String {
 }
 
 /// So many Secrets, and as many ConfigMaps, of 2 KiB each.
-async fn add_foreign(fleet: &Fleet, count: u64) -> Result<()> {
-    let made = stream::iter(0..2 * count).map(|number| async move {
+async fn create_foreign_objects(fleet: &Fleet, count: u64) -> Result<()> {
+    let created = stream::iter(0..2 * count).map(|number| async move {
         let object = json!({
             "apiVersion": "v1", "kind": if number < count { "Secret" } else { "ConfigMap" }, "data": { "text": "abcd".repeat(512) },
             "metadata": { "name": format!("foreign-{number}"), "namespace": "default", "labels": { FOREIGN: "true" } },
         });
         fleet.plane.rest.create(&object).await.map(drop)
     });
-    Ok(made.buffer_unordered(SIDE_BY_SIDE).try_collect().await?)
+    Ok(created.buffer_unordered(CONCURRENCY).try_collect().await?)
 }
 
-async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<Run<'_>> {
-    let run = Run::new(fleet, number).await?;
+async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_>> {
+    let run = TestRun::new(fleet, number).await?;
     run.create_cluster().await?;
-    run.until(&converged).await?;
-    let (begun, place) = (Instant::now(), &run);
-    let made = stream::iter(0..tenants).map(|tenant| async move { place.create_tenant(&format!("t{tenant}"), "Retain").await });
-    made.buffer_unordered(SIDE_BY_SIDE).try_collect::<()>().await?;
-    run.until_so("there are as many Secrets as Tenants", &|site| {
-        site.objects[&SECRET].len() as u64 >= tenants
+    run.wait_until(&converged).await?;
+    let (start, run_ref) = (Instant::now(), &run);
+    let created = stream::iter(0..tenants).map(|tenant| async move { run_ref.create_tenant(&format!("t{tenant}"), "Retain").await });
+    created.buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
+    run.wait_for("there are as many Secrets as Tenants", &|state| {
+        state.objects[&SECRET].len() as u64 >= tenants
     })
     .await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
     if number.is_multiple_of(50) {
-        println!("cluster {number}: its {tenants} tenants are Ready after {:.1?}", begun.elapsed());
+        println!("cluster {number}: its {tenants} tenants are Ready after {:.1?}", start.elapsed());
     }
     Ok(run)
 }
 
 /// The 99th percentiles in seconds, from before the edit is sent.
-async fn latencies(runs: &[Run<'_>]) -> Result<[f64; 2]> {
-    let (mut random, mut times) = (seeded(), [Vec::new(), Vec::new()]);
-    for value in 200..200 + if has_bars() { 100 } else { 3 } {
-        let run = &runs[random.usize(..runs.len())];
-        let begun = Instant::now();
+async fn latencies(runs: &[TestRun<'_>]) -> Result<[f64; 2]> {
+    let (mut rng, mut times) = (seeded_rng(), [Vec::new(), Vec::new()]);
+    for value in 200..200 + if enforces_limits() { 100 } else { 3 } {
+        let run = &runs[rng.usize(..runs.len())];
+        let start = Instant::now();
         run.edit_cluster(json!({ "limits": { "scanItems": value } })).await?;
-        run.until_so("the setting is put", &|site| {
-            site.groups[&0].settings.number("/settings/scanItems") == value
+        run.wait_for("the setting is put", &|state| {
+            state.groups[&0].settings.number("/settings/scanItems") == value
         })
         .await?;
-        times[0].push(begun.elapsed());
-        let begun = Instant::now();
+        times[0].push(start.elapsed());
+        let start = Instant::now();
         run.edit(TENANT, "t0", &json!({ "spec": { "quota": { "keys": value } } })).await?;
-        run.until_so("the quota is put", &|site| {
-            site.stored_tenant("t0").number("/config/limits/quotaKeys") == value
+        run.wait_for("the quota is put", &|state| {
+            state.stored_tenant("t0").number("/config/limits/quotaKeys") == value
         })
         .await?;
-        times[1].push(begun.elapsed());
+        times[1].push(start.elapsed());
     }
     Ok(times.map(|mut times| {
         times.sort();

@@ -6,19 +6,19 @@ use anyhow::{Result, bail, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{CLUSTER, Json, POD, SET},
-    run::Run,
-    world::site::{PROD, Site},
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JsonExt, POD, STS},
+    run::TestRun,
+    simulator::state::{PROD, SimState},
 };
 
-const DEFINITION: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/kvclusters.kvfleet.dev";
+const CRD_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/kvclusters.kvfleet.dev";
 
 /// Installs the definition, and waits until the API server accepts or refuses a new value that can never run.
-async fn install(run: &Run<'_>, definition: &Value, is_accepted: bool) -> Result<()> {
+async fn install_crd(run: &TestRun<'_>, crd: &Value, is_accepted: bool) -> Result<()> {
     let rest = &run.fleet.plane.rest;
-    rest.merge(DEFINITION, &json!({ "spec": definition["spec"] })).await?;
+    rest.merge(CRD_PATH, &json!({ "spec": crd["spec"] })).await?;
     let path = format!("{}?dryRun=All", CLUSTER.path(&run.namespace, PROD));
     let probe = json!({ "spec": { "resources": { "limits": { "memory": "1m" } } } });
     for _ in 0..600 {
@@ -31,9 +31,9 @@ async fn install(run: &Run<'_>, definition: &Value, is_accepted: bool) -> Result
 }
 
 #[tokio::test]
-async fn a_stored_value_that_can_never_run_restarts_nothing_and_blocks_no_edit() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::serving(&fleet, 0).await?;
+async fn stored_invalid_value_restarts_nothing_and_blocks_no_edit() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
     run.fixed_point(converged).await?;
     let [strict, _] = kvfleet_crds::definition::all();
     let mut permissive = strict.clone();
@@ -42,24 +42,24 @@ async fn a_stored_value_that_can_never_run_restarts_nothing_and_blocks_no_edit()
         let schema = permissive.pointer_mut(&pointer).and_then(Value::as_object_mut).unwrap();
         schema.remove("x-kubernetes-validations");
     }
-    install(&run, &permissive, true).await?;
+    install_crd(&run, &permissive, true).await?;
     run.edit_cluster(json!({ "resources": { "limits": { "memory": "512m" } }, "image": { "repository": "kvnode:dev" } }))
         .await?;
-    install(&run, &strict, false).await?;
+    install_crd(&run, &strict, false).await?;
 
     run.edit_cluster(json!({ "replicas": 5, "resources": { "limits": { "cpu": "2" } } }))
         .await?;
-    let is_told = |site: &Site| {
-        let mut conditions = site.cluster().items("/status/conditions");
+    let is_reported = |state: &SimState| {
+        let mut conditions = state.cluster().items("/status/conditions");
         conditions.any(|condition| condition["reason"] == "InvalidSpec" && condition.text("/message").contains("resources.limits.memory"))
     };
-    run.until_so("it has grown, and names the field", &|site| {
-        is_told(site) && site.groups[&0].voters().count() == 5
+    run.wait_for("it has grown, and names the field", &|state| {
+        is_reported(state) && state.groups[&0].voters().count() == 5
     })
     .await?;
-    let template = run.get(SET, "prod-s0")?["spec"]["template"].to_string();
+    let template = run.get(STS, "prod-s0")?["spec"]["template"].to_string();
     ensure!(!template.contains("512m") && !template.contains("kvnode:dev"), "{template}");
-    ensure!(run.site.borrow().starts == 5, "a member was restarted");
-    run.give_up(POD);
+    ensure!(run.state.borrow().starts == 5, "a member was restarted");
+    run.allow_deletion(POD);
     run.delete(CLUSTER, PROD).await
 }

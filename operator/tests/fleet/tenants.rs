@@ -4,72 +4,73 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    expected::converged,
-    fleet::{Fleet, Route},
-    objects::{Json, SECRET, TENANT},
-    run::Run,
-    world::site::{PROD, Site},
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{JsonExt, SECRET, TENANT},
+    run::TestRun,
+    simulator::state::{PROD, SimState},
 };
 
 #[tokio::test]
-async fn tenants_get_through_restores_older_members_and_an_absent_operator() -> Result<()> {
-    let fleet = Fleet::start(Route::Proxied).await?;
-    let run = Run::serving(&fleet, 0).await?;
-    an_edit_is_obeyed_after_a_restore_of_etcd(&run).await?;
-    a_secret_that_is_lost_in_a_pause_is_not_called_written(&run).await?;
-    a_successor_that_was_never_placed_destroys_retained_data(&run).await?;
-    consent_is_withdrawn_while_no_operator_runs(&run).await?;
-    older_members_postpone_a_rotation_and_nothing_else(&run).await
+async fn tenants_survive_restores_older_members_and_operator_downtime() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    edit_is_applied_after_etcd_restore(&run).await?;
+    secret_lost_during_pause_is_reported_as_pending(&run).await?;
+    deleting_unplaced_successor_erases_retained_data(&run).await?;
+    consent_withdrawn_during_downtime_suspends_tenant(&run).await?;
+    older_members_postpone_only_rotation(&run).await
 }
 
-async fn an_edit_is_obeyed_after_a_restore_of_etcd(run: &Run<'_>) -> Result<()> {
-    let ahead = |site: &mut Site| site.groups.get_mut(&0).unwrap().tenants.get_mut("acme").unwrap()["config"]["generation"] = json!(50);
-    run.site.send_modify(ahead);
+async fn edit_is_applied_after_etcd_restore(run: &TestRun<'_>) -> Result<()> {
+    let raise_generation =
+        |state: &mut SimState| state.groups.get_mut(&0).unwrap().tenants.get_mut("acme").unwrap()["config"]["generation"] = json!(50);
+    run.state.send_modify(raise_generation);
     edit(run, json!({ "quota": { "keys": 7 } })).await?;
-    run.until(&converged).await?;
-    let before = run.site.borrow().stored_tenant("acme").clone();
+    run.wait_until(&converged).await?;
+    let before = run.state.borrow().stored_tenant("acme").clone();
     edit(run, json!({ "credentials": { "secretName": "keys" } })).await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
     ensure!(
-        *run.site.borrow().stored_tenant("acme") == before,
+        *run.state.borrow().stored_tenant("acme") == before,
         "an edit that concerns no member was put"
     );
     Ok(())
 }
 
-async fn a_secret_that_is_lost_in_a_pause_is_not_called_written(run: &Run<'_>) -> Result<()> {
+async fn secret_lost_during_pause_is_reported_as_pending(run: &TestRun<'_>) -> Result<()> {
     run.edit_cluster(json!({ "maintenance": { "paused": true } })).await?;
-    told(run, "acme", "ClusterPaused").await?;
+    wait_for_reason(run, "acme", "ClusterPaused").await?;
     run.delete(SECRET, "keys").await?;
-    told(run, "acme", "CredentialsPending").await?;
+    wait_for_reason(run, "acme", "CredentialsPending").await?;
     run.edit_cluster(json!({ "maintenance": { "paused": false } })).await?;
-    run.until(&converged).await
+    run.wait_until(&converged).await
 }
 
-async fn a_successor_that_was_never_placed_destroys_retained_data(run: &Run<'_>) -> Result<()> {
+async fn deleting_unplaced_successor_erases_retained_data(run: &TestRun<'_>) -> Result<()> {
     run.edit_cluster(json!({ "tenancy": { "ceilings": { "quota": { "keys": 100 } } } }))
         .await?;
     run.create_tenant("old", "Retain").await?;
-    run.until(&converged).await?;
+    run.wait_until(&converged).await?;
     let predecessor = run.get(TENANT, "old")?.uid().to_owned();
     run.delete(TENANT, "old").await?;
-    stored(run, "old", "/state", json!("Released")).await?;
+    wait_for_stored(run, "old", "/state", json!("Released")).await?;
     let spec = json!({ "clusterRef": { "name": PROD }, "deletionPolicy": "Delete", "quota": { "keys": 101 } });
     run.create(TENANT, "old", spec).await?;
-    told(run, "old", "ExceedsCeiling").await?;
-    run.site.send_modify(|site| site.erasable.extend([predecessor]));
+    wait_for_reason(run, "old", "ExceedsCeiling").await?;
+    run.state.send_modify(|state| state.erasable.extend([predecessor]));
     run.delete(TENANT, "old").await?;
-    stored(run, "old", "/state", Value::Null).await
+    wait_for_stored(run, "old", "/state", Value::Null).await
 }
 
 /// Its status is erased too, so only the log shows that there is something to suspend.
-async fn consent_is_withdrawn_while_no_operator_runs(run: &Run<'_>) -> Result<()> {
-    let (apps, rest) = (Run::new(run.fleet, 1).await?, &run.fleet.plane.rest);
+async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) -> Result<()> {
+    let (apps, rest) = (TestRun::new(run.fleet, 1).await?, &run.fleet.plane.rest);
     let label = async |value: &str| {
         let change = json!({ "metadata": { "labels": { "kv": value } } });
         rest.merge(&format!("/api/v1/namespaces/{}", apps.namespace), &change).await
     };
-    let access = async |access: &str| stored(run, "guest", "/config/limits/access", json!(access)).await;
+    let access = async |access: &str| wait_for_stored(run, "guest", "/config/limits/access", json!(access)).await;
     let allowed = json!({ "from": "Selector", "selector": { "matchLabels": { "kv": "yes" } } });
     run.edit_cluster(json!({ "tenancy": { "allowedNamespaces": allowed } })).await?;
     apps.create(
@@ -78,9 +79,9 @@ async fn consent_is_withdrawn_while_no_operator_runs(run: &Run<'_>) -> Result<()
         json!({ "clusterRef": { "name": PROD, "namespace": run.namespace } }),
     )
     .await?;
-    told(&apps, "guest", "NamespaceNotAllowed").await?;
+    wait_for_reason(&apps, "guest", "NamespaceNotAllowed").await?;
     ensure!(
-        run.site.borrow().stored_tenant("guest").is_null(),
+        run.state.borrow().stored_tenant("guest").is_null(),
         "it holds a name without consent"
     );
     label("yes").await?;
@@ -100,43 +101,45 @@ async fn consent_is_withdrawn_while_no_operator_runs(run: &Run<'_>) -> Result<()
         let change = json!({ "status": { "usage": { "storage": "0", "keys": 0, "storagePercent": percent } } });
         rest.merge(&TENANT.path(&apps.namespace, "guest/status"), &change).await
     };
-    told(&apps, "guest", "Ready").await?;
+    wait_for_reason(&apps, "guest", "Ready").await?;
     run.fleet.operator.kill();
     percent(1 << 40).await?;
     label("no").await?;
     run.fleet.operator.start();
-    told(&apps, "guest", "InvalidSpec").await?;
+    wait_for_reason(&apps, "guest", "InvalidSpec").await?;
     access("Suspended").await?;
     label("yes").await?;
     percent(0).await?;
     access("ReadWrite").await
 }
 
-async fn older_members_postpone_a_rotation_and_nothing_else(run: &Run<'_>) -> Result<()> {
-    run.site.send_modify(|site| site.knows_no_overlap = true);
+async fn older_members_postpone_only_rotation(run: &TestRun<'_>) -> Result<()> {
+    run.state.send_modify(|state| state.rejects_token_overlap = true);
     edit(run, json!({ "credentials": { "rotateEvery": "10s" } })).await?;
-    told(run, "acme", "RotationPostponed").await?;
+    wait_for_reason(run, "acme", "RotationPostponed").await?;
     edit(run, json!({ "quota": { "keys": 8 } })).await?;
-    stored(run, "acme", "/config/limits/quotaKeys", json!(8)).await?;
-    stored(run, "acme", "/config/credentialGeneration", json!(1)).await?;
+    wait_for_stored(run, "acme", "/config/limits/quotaKeys", json!(8)).await?;
+    wait_for_stored(run, "acme", "/config/credentialGeneration", json!(1)).await?;
     edit(run, json!({ "credentials": { "minGeneration": 5 } })).await?;
-    stored(run, "acme", "/config/credentialGeneration", json!(5)).await?;
-    told(run, "acme", "Ready").await
+    wait_for_stored(run, "acme", "/config/credentialGeneration", json!(5)).await?;
+    wait_for_reason(run, "acme", "Ready").await
 }
 
-async fn edit(run: &Run<'_>, spec: Value) -> Result<()> {
+async fn edit(run: &TestRun<'_>, spec: Value) -> Result<()> {
     run.edit(TENANT, "acme", &json!({ "spec": spec })).await
 }
 
-pub async fn stored(run: &Run<'_>, name: &str, field: &str, value: Value) -> Result<()> {
-    run.until_so(&format!("{name} has {field} {value}"), &|site| {
-        *site.stored_tenant(name).at(field) == value
+pub async fn wait_for_stored(run: &TestRun<'_>, name: &str, field: &str, value: Value) -> Result<()> {
+    run.wait_for(&format!("{name} has {field} {value}"), &|state| {
+        *state.stored_tenant(name).at(field) == value
     })
     .await
 }
 
-pub async fn told(run: &Run<'_>, name: &str, reason: &str) -> Result<()> {
-    let says = |tenant: &Value| tenant.items("/status/conditions").any(|condition| condition["reason"] == reason);
-    run.until_so(&format!("{name} says {reason}"), &|site| site.get(TENANT, name).is_some_and(says))
-        .await
+pub async fn wait_for_reason(run: &TestRun<'_>, name: &str, reason: &str) -> Result<()> {
+    let has_reason = |tenant: &Value| tenant.items("/status/conditions").any(|condition| condition["reason"] == reason);
+    run.wait_for(&format!("{name} says {reason}"), &|state| {
+        state.get(TENANT, name).is_some_and(has_reason)
+    })
+    .await
 }

@@ -14,65 +14,65 @@ use kube::{
 use kvfleet_operator::runtime::apply::Object;
 use serde_json::{Value, json};
 
-use super::{Instant, PATIENCE, Place, of, owned, pod_spec, refused, release, set_spec};
+use super::{Instant, TIMEOUT, TestEnv, assert_rejected, from_json, install_release, owned, pod_spec, statefulset_spec};
 
-const DRY: PostParams = PostParams {
+const DRY_RUN: PostParams = PostParams {
     dry_run: true,
     field_manager: None,
 };
 
 /// The object is let through, and is refused with any one of these fields: so it is the field that is refused.
-async fn only_without<K: Object>(account: &Client, object: Value, fields: &[(&str, Value)]) -> Result<()> {
+async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fields: &[(&str, Value)]) -> Result<()> {
     let api: Api<K> = Api::default_namespaced(account.clone());
     for (path, value) in fields {
         let mut changed = object.clone();
         let (parent, field) = path.rsplit_once('/').unwrap();
         changed.pointer_mut(parent).unwrap()[field] = value.clone();
-        let (changed, dry): (K, _) = (of(changed), DRY);
-        refused(&format!("{path}: {value}"), || api.create(&dry, &changed)).await?;
+        let (changed, dry): (K, _) = (from_json(changed), DRY_RUN);
+        assert_rejected(&format!("{path}: {value}"), || api.create(&dry, &changed)).await?;
     }
-    api.create(&DRY, &of(object)).await.context("the plain object").map(drop)
+    api.create(&DRY_RUN, &from_json(object)).await.context("the plain object").map(drop)
 }
 
 #[tokio::test]
-async fn the_token_gains_no_account_no_node_and_no_traffic() -> Result<()> {
-    let place = Place::new("escalation").await?;
-    let cluster = place.create_cluster(json!({})).await?;
-    let (_, mut kubernetes) = release(&place).await?;
-    kubernetes.default_namespace.clone_from(&place.namespace);
-    let account = Client::try_from(kubernetes)?;
+async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
+    let env = TestEnv::new("escalation").await?;
+    let cluster = env.create_cluster(json!({})).await?;
+    let (_, mut kube_config) = install_release(&env).await?;
+    kube_config.default_namespace.clone_from(&env.namespace);
+    let account = Client::try_from(kube_config)?;
     let secrets: Api<Secret> = Api::default_namespaced(account.clone());
-    place.create::<Secret>(json!({ "metadata": { "name": "theirs" } })).await?;
-    let begun = Instant::now();
+    env.create::<Secret>(json!({ "metadata": { "name": "theirs" } })).await?;
+    let start = Instant::now();
     while let Err(error) = secrets.get("theirs").await {
-        anyhow::ensure!(begun.elapsed() < PATIENCE, "the rights are not in force: {error}");
+        anyhow::ensure!(start.elapsed() < TIMEOUT, "the rights are not in force: {error}");
     }
-    let own = |spec| owned("own-0123456789abcdef", &cluster, spec);
+    let owned_with = |spec| owned("own-0123456789abcdef", &cluster, spec);
 
     let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
     let adoption = Patch::Merge(json!({ "metadata": owned("theirs", &cluster, Value::Null)["metadata"] }));
-    refused("another's Secret", || secrets.patch("theirs", &patch, &adoption)).await?;
-    refused("the end of another's Secret", || secrets.delete("theirs", &delete)).await?;
-    let mut token = own(Value::Null);
+    assert_rejected("another's Secret", || secrets.patch("theirs", &patch, &adoption)).await?;
+    assert_rejected("the end of another's Secret", || secrets.delete("theirs", &delete)).await?;
+    let mut token = owned_with(Value::Null);
     token["metadata"]["annotations"] = json!({ "kubernetes.io/service-account.name": "admin" });
-    only_without::<Secret>(&account, token, &[("/type", json!("kubernetes.io/service-account-token"))]).await?;
-    only_without::<ConfigMap>(&account, own(Value::Null), &[("/metadata/name", json!("aws-auth"))]).await?;
+    assert_fields_rejected::<Secret>(&account, token, &[("/type", json!("kubernetes.io/service-account-token"))]).await?;
+    assert_fields_rejected::<ConfigMap>(&account, owned_with(Value::Null), &[("/metadata/name", json!("aws-auth"))]).await?;
 
     let members = json!({ "app.kubernetes.io/name": "kvnode" });
-    let service = own(json!({ "selector": members, "ports": [{ "port": 443 }] }));
+    let service = owned_with(json!({ "selector": members, "ports": [{ "port": 443 }] }));
     let traffic = [
         ("/spec/externalIPs", json!(["192.0.2.1"])),
         ("/spec/selector", json!({ "app": "theirs" })),
     ];
-    only_without::<Service>(&account, service, &traffic).await?;
-    let policy = own(json!({ "podSelector": { "matchLabels": members } }));
-    only_without::<NetworkPolicy>(&account, policy, &[("/spec/podSelector", json!({}))]).await?;
-    let budget = own(json!({ "selector": { "matchLabels": members } }));
-    only_without::<PodDisruptionBudget>(&account, budget, &[("/spec/selector", json!({}))]).await?;
+    assert_fields_rejected::<Service>(&account, service, &traffic).await?;
+    let policy = owned_with(json!({ "podSelector": { "matchLabels": members } }));
+    assert_fields_rejected::<NetworkPolicy>(&account, policy, &[("/spec/podSelector", json!({}))]).await?;
+    let budget = owned_with(json!({ "selector": { "matchLabels": members } }));
+    assert_fields_rejected::<PodDisruptionBudget>(&account, budget, &[("/spec/selector", json!({}))]).await?;
 
     let token = json!([{ "name": "v", "projected": { "sources": [{ "serviceAccountToken": { "path": "token" } }] } }]);
     let labels_with = |key: &str| json!({ "app.kubernetes.io/managed-by": "kvfleet-operator", key: "true" });
-    let gains = [
+    let escalations = [
         ("/spec/template/spec/volumes", token),
         (
             "/spec/template/spec/volumes",
@@ -91,17 +91,16 @@ async fn the_token_gains_no_account_no_node_and_no_traffic() -> Result<()> {
             json!([{ "containerPort": 1, "hostPort": 10250 }]),
         ),
     ];
-    only_without::<StatefulSet>(&account, own(set_spec(&pod_spec())), &gains).await?;
+    assert_fields_rejected::<StatefulSet>(&account, owned_with(statefulset_spec(&pod_spec())), &escalations).await?;
 
     let pods: Api<Pod> = Api::default_namespaced(account);
-    place
-        .create::<Pod>(json!({ "metadata": { "name": "theirs" }, "spec": pod_spec() }))
+    env.create::<Pod>(json!({ "metadata": { "name": "theirs" }, "spec": pod_spec() }))
         .await?;
-    place.create::<Pod>(owned("prod-s0-0", &cluster, pod_spec())).await?;
+    env.create::<Pod>(owned("prod-s0-0", &cluster, pod_spec())).await?;
     let evict = EvictParams {
-        post_options: DRY,
+        post_options: DRY_RUN,
         ..EvictParams::default()
     };
-    refused("the eviction of another's pod", || pods.evict("theirs", &evict)).await?;
+    assert_rejected("the eviction of another's pod", || pods.evict("theirs", &evict)).await?;
     pods.evict("prod-s0-0", &evict).await.context("the eviction of a member").map(drop)
 }

@@ -20,64 +20,62 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
-    of,
-    place::{Operator, PATIENCE, Place, claim_labels, member_labels},
-    pod_spec, release,
+    env::{OperatorHandle, TIMEOUT, TestEnv, claim_labels, member_labels},
+    from_json, install_release, pod_spec,
 };
 
-async fn start(prefix: &str) -> Result<(Place, Operator, KvCluster)> {
-    let place = Place::new(prefix).await?;
-    let (lease_name, kubernetes) = release(&place).await?;
-    let operator = place.operate_as(
-        kubernetes,
+async fn start(prefix: &str) -> Result<(TestEnv, OperatorHandle, KvCluster)> {
+    let env = TestEnv::new(prefix).await?;
+    let (lease_name, kube_config) = install_release(&env).await?;
+    let operator = env.start_operator_as(
+        kube_config,
         Config {
             lease_name,
-            ..place.config()
+            ..env.config()
         },
     );
-    let cluster = place.forming_cluster(json!({})).await?;
-    Ok((place, operator, cluster))
+    let cluster = env.create_forming_cluster(json!({})).await?;
+    Ok((env, operator, cluster))
 }
 
-async fn edit(place: &Place, spec: Value) -> Result<KvCluster> {
-    place.edit("prod", json!({ "spec": spec })).await
+async fn edit(env: &TestEnv, spec: Value) -> Result<KvCluster> {
+    env.edit("prod", json!({ "spec": spec })).await
 }
 
 /// Waits until the object is there, and has these values; null for what it lacks.
-async fn has<K: Object + Send + Sync + 'static>(place: &Place, name: &str, fields: &[(&str, Value)]) -> Result<()> {
-    let holds = |object: Option<&K>| {
+async fn wait_for_fields<K: Object + Send + Sync + 'static>(env: &TestEnv, name: &str, fields: &[(&str, Value)]) -> Result<()> {
+    let predicate = |object: Option<&K>| {
         object.is_some()
             && fields
                 .iter()
                 .all(|(path, value)| json!(object).pointer(path).unwrap_or(&Value::Null) == value)
     };
-    place.until(name, &format!("{fields:?}"), holds).await.map(drop)
+    env.wait_for(name, &format!("{fields:?}"), predicate).await.map(drop)
 }
 
 #[tokio::test]
-async fn metadata_is_inherited_and_taken_back() -> Result<()> {
-    let (place, operator, cluster) = start("inherited").await?;
+async fn inherited_metadata_is_added_and_removed() -> Result<()> {
+    let (env, operator, cluster) = start("inherited").await?;
     let labels = claim_labels(&cluster.uid().unwrap());
-    place.create_claim("data-prod-s0-0", labels.clone()).await?;
-    place.create_claim("a-copy", labels).await?;
-    let set = place.api::<super::StatefulSet>().get("prod-s0").await?;
+    env.create_claim("data-prod-s0-0", labels.clone()).await?;
+    env.create_claim("a-copy", labels).await?;
+    let set = env.api::<super::StatefulSet>().get("prod-s0").await?;
     let annotations = set.spec.unwrap().template.metadata.unwrap().annotations;
     let metadata = json!({ "name": "prod-s0-0", "labels": member_labels(), "annotations": annotations });
-    place.create::<Pod>(json!({ "metadata": metadata, "spec": pod_spec() })).await?;
+    env.create::<Pod>(json!({ "metadata": metadata, "spec": pod_spec() })).await?;
     for value in [json!("a"), Value::Null] {
         edit(
-            &place,
+            &env,
             json!({ "inheritedMetadata": { "labels": { "team": value }, "annotations": { "note": value } } }),
         )
         .await?;
         let both = [("/metadata/labels/team", value.clone()), ("/metadata/annotations/note", value)];
-        has::<Pod>(&place, "prod-s0-0", &both).await?;
-        has::<PersistentVolumeClaim>(&place, "data-prod-s0-0", &both).await?;
-        has::<Secret>(&place, "prod-ca", &both).await?;
-        has::<Service>(&place, "prod", &both).await?;
+        wait_for_fields::<Pod>(&env, "prod-s0-0", &both).await?;
+        wait_for_fields::<PersistentVolumeClaim>(&env, "data-prod-s0-0", &both).await?;
+        wait_for_fields::<Secret>(&env, "prod-ca", &both).await?;
+        wait_for_fields::<Service>(&env, "prod", &both).await?;
         ensure!(
-            !place
-                .api::<PersistentVolumeClaim>()
+            !env.api::<PersistentVolumeClaim>()
                 .get("a-copy")
                 .await?
                 .labels()
@@ -88,55 +86,55 @@ async fn metadata_is_inherited_and_taken_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_service_takes_its_options_and_gives_them_up() -> Result<()> {
-    let (place, operator, _) = start("service").await?;
+async fn service_options_are_applied_and_reset() -> Result<()> {
+    let (env, operator, _) = start("service").await?;
     let options = json!({
         "type": "LoadBalancer", "loadBalancerClass": "example.org/lb", "loadBalancerSourceRanges": ["10.0.0.0/8"],
         "externalTrafficPolicy": "Local", "ipFamilyPolicy": "PreferDualStack", "ipFamilies": ["IPv4"],
     });
     // A NetworkPolicy that is refused holds up nothing else.
-    let wrong = json!({ "dataFrom": [{ "ipBlock": { "cidr": "the-office" } }] });
-    edit(&place, json!({ "service": options, "networkPolicy": wrong })).await?;
+    let invalid_policy = json!({ "dataFrom": [{ "ipBlock": { "cidr": "the-office" } }] });
+    edit(&env, json!({ "service": options, "networkPolicy": invalid_policy })).await?;
     for (field, value) in options.as_object().unwrap() {
-        has::<Service>(&place, "prod", &[(&format!("/spec/{field}"), value.clone())]).await?;
+        wait_for_fields::<Service>(&env, "prod", &[(&format!("/spec/{field}"), value.clone())]).await?;
     }
-    let is_told = |cluster: Option<&KvCluster>| json!(cluster)["status"]["conditions"].to_string().contains("the-office");
-    place.until("prod", "told of the policy", is_told).await?;
-    edit(&place, json!({ "service": null, "networkPolicy": null })).await?;
-    let plain = [("/spec/type", json!("ClusterIP")), ("/spec/ipFamilyPolicy", json!("SingleStack"))];
-    has::<Service>(&place, "prod", &plain).await?;
+    let is_reported = |cluster: Option<&KvCluster>| json!(cluster)["status"]["conditions"].to_string().contains("the-office");
+    env.wait_for("prod", "told of the policy", is_reported).await?;
+    edit(&env, json!({ "service": null, "networkPolicy": null })).await?;
+    let defaults = [("/spec/type", json!("ClusterIP")), ("/spec/ipFamilyPolicy", json!("SingleStack"))];
+    wait_for_fields::<Service>(&env, "prod", &defaults).await?;
     operator.stop().await
 }
 
 #[tokio::test]
-async fn what_is_switched_off_is_removed() -> Result<()> {
-    let (place, operator, _) = start("options").await?;
-    has::<NetworkPolicy>(&place, "prod", &[]).await?;
+async fn disabled_objects_are_deleted() -> Result<()> {
+    let (env, operator, _) = start("options").await?;
+    wait_for_fields::<NetworkPolicy>(&env, "prod", &[]).await?;
     edit(
-        &place,
+        &env,
         json!({ "monitoring": { "podMonitor": true }, "networkPolicy": { "enabled": false } }),
     )
     .await?;
-    let words = ["monitoring.podMonitor", "install the Prometheus Operator"];
-    place.until_cluster(ConditionType::DEGRADED, "InvalidSpec", &words).await?;
-    place.until::<NetworkPolicy>("prod", "gone", |policy| policy.is_none()).await?;
+    let fragments = ["monitoring.podMonitor", "install the Prometheus Operator"];
+    env.wait_for_cluster(ConditionType::DEGRADED, "InvalidSpec", &fragments).await?;
+    env.wait_for::<NetworkPolicy>("prod", "gone", |policy| policy.is_none()).await?;
 
     let (group, name) = ("monitoring.coreos.com", "podmonitors.monitoring.coreos.com");
     let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
-    let definition = of(json!({ "metadata": { "name": name }, "spec": {
+    let crd = from_json(json!({ "metadata": { "name": name }, "spec": {
         "group": group, "scope": "Namespaced", "names": { "kind": "PodMonitor", "plural": "podmonitors" },
         "versions": [{ "name": "v1", "served": true, "storage": true, "schema": schema }],
     }}));
-    let definitions: Api<CustomResourceDefinition> = Api::all(place.client.clone());
-    definitions.create(&PostParams::default(), &definition).await?;
-    timeout(PATIENCE, await_condition(definitions.clone(), name, is_crd_established())).await??;
+    let crds: Api<CustomResourceDefinition> = Api::all(env.client.clone());
+    crds.create(&PostParams::default(), &crd).await?;
+    timeout(TIMEOUT, await_condition(crds.clone(), name, is_crd_established())).await??;
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", "PodMonitor"));
-    let monitors: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), &place.namespace, &resource);
-    for wanted in [true, false] {
-        edit(&place, json!({ "monitoring": { "podMonitor": wanted } })).await?;
-        let is_so = |monitor: Option<&DynamicObject>| monitor.is_some() == wanted;
-        timeout(PATIENCE, await_condition(monitors.clone(), "prod", is_so)).await??;
+    let monitors: Api<DynamicObject> = Api::namespaced_with(env.client.clone(), &env.namespace, &resource);
+    for enabled in [true, false] {
+        edit(&env, json!({ "monitoring": { "podMonitor": enabled } })).await?;
+        let matches_spec = |monitor: Option<&DynamicObject>| monitor.is_some() == enabled;
+        timeout(TIMEOUT, await_condition(monitors.clone(), "prod", matches_spec)).await??;
     }
-    definitions.delete(name, &DeleteParams::default()).await?;
+    crds.delete(name, &DeleteParams::default()).await?;
     operator.stop().await
 }

@@ -23,38 +23,38 @@ use kvfleet_operator::{RunError, config::Config, run, runtime::apply::Object};
 use serde_json::{Value, json};
 use tokio::{sync::oneshot, task::JoinHandle};
 
-const MANAGER: &str = "kvfleet-tests";
-pub const PATIENCE: Duration = Duration::from_secs(30);
+const FIELD_MANAGER: &str = "kvfleet-tests";
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Place {
-    pub kubernetes: kube::Config,
+pub struct TestEnv {
+    pub kube_config: kube::Config,
     pub client: Client,
     pub namespace: String,
     /// How long a test waits for one thing.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
-impl Place {
+impl TestEnv {
     pub async fn new(prefix: &str) -> Result<Self> {
         let path =
             std::env::var("KVFLEET_TEST_KUBECONFIG").context("KVFLEET_TEST_KUBECONFIG names no kubeconfig: run `make integration`")?;
-        let kubernetes = kube::Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &KubeConfigOptions::default()).await?;
-        let client = Client::try_from(kubernetes.clone())?;
-        let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
-        for definition in kvfleet_crds::definition::all() {
-            let name = definition.pointer("/metadata/name").and_then(Value::as_str).unwrap().to_owned();
-            let parameters = PatchParams::apply(MANAGER).force();
-            definitions.patch(&name, &parameters, &Patch::Apply(&definition)).await?;
-            let established = await_condition(definitions.clone(), &name, conditions::is_crd_established());
-            tokio::time::timeout(PATIENCE, established).await??;
+        let kube_config = kube::Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &KubeConfigOptions::default()).await?;
+        let client = Client::try_from(kube_config.clone())?;
+        let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
+        for crd in kvfleet_crds::definition::all() {
+            let name = crd.pointer("/metadata/name").and_then(Value::as_str).unwrap().to_owned();
+            let parameters = PatchParams::apply(FIELD_MANAGER).force();
+            crds.patch(&name, &parameters, &Patch::Apply(&crd)).await?;
+            let established = await_condition(crds.clone(), &name, conditions::is_crd_established());
+            tokio::time::timeout(TIMEOUT, established).await??;
         }
         let namespace: Namespace = serde_json::from_value(json!({ "metadata": { "generateName": format!("{prefix}-") } }))?;
         let created = Api::all(client.clone()).create(&PostParams::default(), &namespace).await?;
-        Ok(Place {
-            kubernetes,
+        Ok(TestEnv {
+            kube_config,
             client,
             namespace: created.metadata.name.unwrap(),
-            patience: PATIENCE,
+            timeout: TIMEOUT,
         })
     }
 
@@ -84,21 +84,21 @@ impl Place {
     }
 
     /// An operator of this configuration, with the rights of the account that `kubernetes` names.
-    pub fn operate_as(&self, kubernetes: kube::Config, config: Config) -> Operator {
+    pub fn start_operator_as(&self, kube_config: kube::Config, config: Config) -> OperatorHandle {
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(run(config, kubernetes, async move {
+        let task = tokio::spawn(run(config, kube_config, async move {
             // Also when the sender is gone: the test is over.
             let _ = stopped.await;
         }));
-        Operator { stop, task }
+        OperatorHandle { stop, task }
     }
 
-    pub fn operate(&self) -> Operator {
-        self.operate_with(self.config())
+    pub fn start_operator(&self) -> OperatorHandle {
+        self.start_operator_with(self.config())
     }
 
-    pub fn operate_with(&self, config: Config) -> Operator {
-        self.operate_as(self.kubernetes.clone(), config)
+    pub fn start_operator_with(&self, config: Config) -> OperatorHandle {
+        self.start_operator_as(self.kube_config.clone(), config)
     }
 
     pub async fn create<K: Object>(&self, object: Value) -> Result<K> {
@@ -112,9 +112,9 @@ impl Place {
     }
 
     /// The same, once an operator has made what its members need, and waits for them.
-    pub async fn forming_cluster(&self, spec: Value) -> Result<KvCluster> {
+    pub async fn create_forming_cluster(&self, spec: Value) -> Result<KvCluster> {
         self.create_cluster(spec).await?;
-        self.until_cluster(ConditionType::PROGRESSING, "Forming", &[]).await
+        self.wait_for_cluster(ConditionType::PROGRESSING, "Forming", &[]).await
     }
 
     /// A Tenant of `prod`.
@@ -145,42 +145,49 @@ impl Place {
     }
 
     /// The object, once this holds of it.
-    pub async fn until<K>(&self, name: &str, what: &str, holds: impl Fn(Option<&K>) -> bool + Send + Sync) -> Result<Option<K>>
+    pub async fn wait_for<K>(
+        &self,
+        name: &str,
+        description: &str,
+        predicate: impl Fn(Option<&K>) -> bool + Send + Sync,
+    ) -> Result<Option<K>>
     where
         K: Object + Send + Sync + 'static,
     {
-        let reached = Box::pin(await_condition(self.api::<K>(), name, holds));
-        match tokio::time::timeout(self.patience, reached).await {
-            Ok(found) => Ok(found?),
+        let wait = Box::pin(await_condition(self.api::<K>(), name, predicate));
+        match tokio::time::timeout(self.timeout, wait).await {
+            Ok(object) => Ok(object?),
             Err(_) => {
-                let now = self.api::<KvCluster>().get_opt("prod").await?.and_then(|cluster| cluster.status);
-                bail!("{name}: not {what}; the KvCluster says {now:#?}")
+                let status = self.api::<KvCluster>().get_opt("prod").await?.and_then(|cluster| cluster.status);
+                bail!("{name}: not {description}; the KvCluster says {status:#?}")
             }
         }
     }
 
     /// The object, once its condition has the reason, and its message all the words.
-    async fn until_told<K>(&self, name: &str, type_: ConditionType, reason: &str, words: &[&str]) -> Result<K>
+    async fn wait_for_condition<K>(&self, name: &str, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<K>
     where
         K: Object + Send + Sync + 'static,
     {
-        let told = |object: Option<&K>| {
+        let has_condition = |object: Option<&K>| {
             let object = object.and_then(|object| serde_json::to_value(object).ok()).unwrap_or_default();
             let conditions = object.pointer("/status/conditions").cloned().unwrap_or_default();
             let conditions: Vec<_> = serde_json::from_value(conditions).unwrap_or_default();
             let condition = find(&conditions, type_).filter(|condition| condition.reason == reason);
-            condition.is_some_and(|condition| words.iter().all(|word| condition.message.contains(word)))
+            condition.is_some_and(|condition| fragments.iter().all(|word| condition.message.contains(word)))
         };
-        let found = self.until(name, &format!("{type_} {reason} {words:?}"), told).await?;
-        found.context("it is gone")
+        let matched = self
+            .wait_for(name, &format!("{type_} {reason} {fragments:?}"), has_condition)
+            .await?;
+        matched.context("it is gone")
     }
 
-    pub async fn until_cluster(&self, type_: ConditionType, reason: &str, words: &[&str]) -> Result<KvCluster> {
-        self.until_told("prod", type_, reason, words).await
+    pub async fn wait_for_cluster(&self, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<KvCluster> {
+        self.wait_for_condition("prod", type_, reason, fragments).await
     }
 
-    pub async fn until_tenant(&self, type_: ConditionType, reason: &str, words: &[&str]) -> Result<Tenant> {
-        self.until_told("acme", type_, reason, words).await
+    pub async fn wait_for_tenant(&self, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<Tenant> {
+        self.wait_for_condition("acme", type_, reason, fragments).await
     }
 }
 
@@ -199,14 +206,14 @@ pub fn claim_labels(cluster_id: &str) -> Value {
     labels
 }
 
-pub struct Operator {
+pub struct OperatorHandle {
     stop: oneshot::Sender<()>,
     pub task: JoinHandle<Result<(), RunError>>,
 }
 
-impl Operator {
+impl OperatorHandle {
     pub async fn stop(self) -> Result<()> {
         drop(self.stop);
-        Ok(tokio::time::timeout(PATIENCE, self.task).await???)
+        Ok(tokio::time::timeout(TIMEOUT, self.task).await???)
     }
 }

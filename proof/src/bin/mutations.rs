@@ -10,7 +10,7 @@ use clap::Parser;
 use kvfleet_proof::mutation::{
     copy,
     mutant::{self, Mutant},
-    run::{self, Bench, Outcome},
+    run::{self, CheckOutcome, Sandbox},
 };
 
 #[derive(Parser)]
@@ -28,13 +28,13 @@ struct Arguments {
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let root = arguments.root.canonicalize().context("root")?;
-    let wanted = |mutant: &Mutant| arguments.names.is_empty() || arguments.names.iter().any(|name| mutant.name.contains(name));
-    let mut mutants = mutant::read(&root.join("proof/mutations"), &root)?;
+    let is_selected = |mutant: &Mutant| arguments.names.is_empty() || arguments.names.iter().any(|name| mutant.name.contains(name));
+    let mut mutants = mutant::load_all(&root.join("proof/mutations"), &root)?;
     if arguments.check {
         return Ok(());
     }
-    mutants.retain(wanted);
-    let survivors = survivors(&root, &mutants)?;
+    mutants.retain(is_selected);
+    let survivors = find_survivors(&root, &mutants)?;
     println!("{} of {} mutants caught", mutants.len() - survivors.len(), mutants.len());
     if !survivors.is_empty() || mutants.is_empty() {
         // Told in a line: there is no fault of this program's to trace.
@@ -44,31 +44,31 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn survivors(root: &Path, mutants: &[Mutant]) -> Result<Vec<String>> {
-    let place = run::place(root);
-    let bench = Bench {
-        root: place.join("tree"),
-        target: place.join("target"),
+fn find_survivors(root: &Path, mutants: &[Mutant]) -> Result<Vec<String>> {
+    let work_dir = run::work_dir(root);
+    let sandbox = Sandbox {
+        root: work_dir.join("tree"),
+        target: work_dir.join("target"),
     };
-    std::fs::create_dir_all(&bench.root)?;
-    copy::tracked(root, &bench.root)?;
-    for check in run::distinct(mutants) {
-        let begin = Instant::now();
-        let tests = bench.baseline(check)?;
+    std::fs::create_dir_all(&sandbox.root)?;
+    copy::sync_tree(root, &sandbox.root)?;
+    for check in run::distinct_checks(mutants) {
+        let started = Instant::now();
+        let tests = sandbox.baseline(check)?;
         println!(
             "as it is: {} ({tests} tests, {:.0} s)",
             check.check.join(" "),
-            begin.elapsed().as_secs_f64()
+            started.elapsed().as_secs_f64()
         );
     }
     let mut survivors = Vec::new();
     for mutant in mutants {
-        let begin = Instant::now();
-        let outcome = bench.mutate(mutant);
-        let seconds = begin.elapsed().as_secs_f64();
+        let started = Instant::now();
+        let outcome = sandbox.mutate(mutant);
+        let seconds = started.elapsed().as_secs_f64();
         match outcome {
-            Ok(Outcome::Failed { by }) => println!("caught   {} ({seconds:.0} s) by {by}: {}", mutant.name, mutant.proves),
-            Ok(Outcome::Passed { tests }) => {
+            Ok(CheckOutcome::Failed { by }) => println!("caught   {} ({seconds:.0} s) by {by}: {}", mutant.name, mutant.proves),
+            Ok(CheckOutcome::Passed { tests }) => {
                 println!(
                     "SURVIVED {} ({seconds:.0} s): {tests} tests passed, so nothing shows that {}",
                     mutant.name, mutant.proves

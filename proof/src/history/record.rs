@@ -12,11 +12,11 @@ use std::{
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::Error;
 
-use crate::linearizability::{Answer, Call, Operation, Value};
+use crate::linearizability::{Operation, Request, Response, Value};
 
 /// What the client was told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum OpResult {
     /// The read found this value at this revision.
     Found {
         /// The value.
@@ -37,19 +37,19 @@ pub enum Seen {
         existed: bool,
     },
     /// The condition did not hold.
-    Refused {
+    Rejected {
         /// The record's revision instead, 0 when it was absent.
         current: Option<u64>,
     },
     /// Certainly without effect, or a read that failed.
-    Nothing,
+    NotApplied,
     /// A write whose outcome is open.
     Unknown,
 }
 
 /// One operation.
 #[derive(Clone, Debug)]
-pub struct Record {
+pub struct OpRecord {
     /// Who asked.
     pub client: u32,
     /// Which member was asked.
@@ -57,58 +57,62 @@ pub struct Record {
     /// The key.
     pub key: String,
     /// The question.
-    pub call: Call,
+    pub request: Request,
     /// The answer.
-    pub seen: Seen,
+    pub result: OpResult,
     /// When it was asked, nanoseconds since the run began.
-    pub called: u64,
+    pub invoked: u64,
     /// When the answer was there, or the client gave up.
-    pub answered: u64,
+    pub completed: u64,
 }
 
-impl Record {
+impl OpRecord {
     /// As the checker takes it.
-    pub(super) fn operation(&self, by_revision: &HashMap<u64, Value>) -> Operation {
-        let answer = match self.seen {
-            Seen::Found { value, .. } => Answer::Found(Some(value)),
-            Seen::Absent => Answer::Found(None),
-            Seen::Written { .. } => Answer::Written,
-            Seen::Deleted { existed } => Answer::Deleted { existed },
-            Seen::Refused { current: Some(0) } => Answer::Refused(Some(None)),
-            Seen::Refused { current } => {
+    pub(super) fn to_operation(&self, by_revision: &HashMap<u64, Value>) -> Operation {
+        let response = match self.result {
+            OpResult::Found { value, .. } => Response::Found(Some(value)),
+            OpResult::Absent => Response::Found(None),
+            OpResult::Written { .. } => Response::Written,
+            OpResult::Deleted { existed } => Response::Deleted { existed },
+            OpResult::Rejected { current: Some(0) } => Response::Rejected(Some(None)),
+            OpResult::Rejected { current } => {
                 let found = current.and_then(|revision| by_revision.get(&revision));
-                Answer::Refused(found.map(|value| Some(*value)))
+                Response::Rejected(found.map(|value| Some(*value)))
             }
-            Seen::Nothing | Seen::Unknown => Answer::Unknown,
+            OpResult::NotApplied | OpResult::Unknown => Response::Unknown,
         };
         Operation {
             client: self.client,
             key: self.key.clone(),
             // A read without an answer says nothing, and so does what had no effect.
-            call: if self.seen == Seen::Nothing { Call::Get } else { self.call },
-            answer,
-            called: self.called,
-            answered: self.answered,
+            request: if self.result == OpResult::NotApplied {
+                Request::Get
+            } else {
+                self.request
+            },
+            response,
+            invoked: self.invoked,
+            completed: self.completed,
         }
     }
 }
 
 /// What a failed write amounts to.
-pub(super) fn failed_write(error: &Error) -> Seen {
+pub(super) fn failed_write(error: &Error) -> OpResult {
     match (error, error.outcome()) {
-        (Error::Refused(problem), _) if problem.status == 412 => Seen::Refused {
+        (Error::Refused(problem), _) if problem.status == 412 => OpResult::Rejected {
             current: problem.current_revision,
         },
-        (_, Outcome::NotApplied) => Seen::Nothing,
-        (_, Outcome::Unknown) => Seen::Unknown,
+        (_, Outcome::NotApplied) => OpResult::NotApplied,
+        (_, Outcome::Unknown) => OpResult::Unknown,
     }
 }
 
 /// Takes records from many clients, with one clock.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    begun: Instant,
-    records: Arc<Mutex<Vec<Record>>>,
+    origin: Instant,
+    records: Arc<Mutex<Vec<OpRecord>>>,
     clients: Arc<AtomicU64>,
 }
 
@@ -116,7 +120,7 @@ impl Default for Recorder {
     /// The clock begins now.
     fn default() -> Self {
         Recorder {
-            begun: Instant::now(),
+            origin: Instant::now(),
             records: Arc::default(),
             clients: Arc::default(),
         }
@@ -126,26 +130,26 @@ impl Default for Recorder {
 impl Recorder {
     /// Nanoseconds since the beginning.
     pub fn now(&self) -> u64 {
-        u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// The first of so many new client numbers.
-    pub(super) fn clients(&self, count: u64) -> u64 {
+    pub(super) fn allocate_client_ids(&self, count: u64) -> u64 {
         self.clients.fetch_add(count, Ordering::Relaxed)
     }
 
     /// Adds a record.
-    pub fn add(&self, record: Record) {
+    pub fn add(&self, record: OpRecord) {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
     }
 
     /// Writes through these members that were asked for after a moment and acknowledged.
-    pub fn written_since(&self, moment: u64, members: &[usize]) -> usize {
+    pub fn written_since(&self, since: u64, members: &[usize]) -> usize {
         let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        let late = records
+        let recent = records
             .iter()
-            .filter(|record| record.called >= moment && members.contains(&record.member));
-        late.filter(|record| matches!(record.seen, Seen::Written { .. })).count()
+            .filter(|record| record.invoked >= since && members.contains(&record.member));
+        recent.filter(|record| matches!(record.result, OpResult::Written { .. })).count()
     }
 
     /// All of them.

@@ -2,28 +2,30 @@
 
 use std::collections::HashMap;
 
-use super::record::{Record, Seen};
-use crate::linearizability::{Call, Value};
+use super::record::{OpRecord, OpResult};
+use crate::linearizability::{Request, Value};
 
 /// Two records that cannot both be true.
-fn contradiction(what: &str, first: &Record, second: &Record) -> String {
-    format!("{what}:\n  {first:?}\n  {second:?}")
+fn contradiction(message: &str, first: &OpRecord, second: &OpRecord) -> String {
+    format!("{message}:\n  {first:?}\n  {second:?}")
 }
 
 /// The value and revision of a record that an answer speaks of.
-fn stated(record: &Record) -> Option<(Value, u64)> {
-    match (record.call, record.seen) {
-        (Call::Put(value, _), Seen::Written { revision }) | (_, Seen::Found { value, revision }) => Some((value, revision)),
+fn value_and_revision(record: &OpRecord) -> Option<(Value, u64)> {
+    match (record.request, record.result) {
+        (Request::Put(value, _), OpResult::Written { revision }) | (_, OpResult::Found { value, revision }) => Some((value, revision)),
         _ => None,
     }
 }
 
 /// Which value each revision stands for. Revisions are the cluster's: no two records share one.
-pub(super) fn values(records: &[Record]) -> Result<HashMap<u64, Value>, String> {
-    let mut by_revision: HashMap<u64, (Value, &Record)> = HashMap::new();
-    let mut by_value: HashMap<Value, (u64, &Record)> = HashMap::new();
+pub(super) fn values_by_revision(records: &[OpRecord]) -> Result<HashMap<u64, Value>, String> {
+    let mut by_revision: HashMap<u64, (Value, &OpRecord)> = HashMap::new();
+    let mut by_value: HashMap<Value, (u64, &OpRecord)> = HashMap::new();
     for record in records {
-        let Some((value, revision)) = stated(record) else { continue };
+        let Some((value, revision)) = value_and_revision(record) else {
+            continue;
+        };
         let (other, first) = by_revision.entry(revision).or_insert((value, record));
         if *other != value {
             return Err(contradiction("one revision stands for two values", first, record));
@@ -37,26 +39,26 @@ pub(super) fn values(records: &[Record]) -> Result<HashMap<u64, Value>, String> 
 }
 
 /// A write that was called after another was answered has the higher revision, whatever the keys.
-pub(super) fn in_order(records: &[Record]) -> Result<(), String> {
-    let mut writes: Vec<(u64, &Record)> = records
+pub(super) fn check_order(records: &[OpRecord]) -> Result<(), String> {
+    let mut writes: Vec<(u64, &OpRecord)> = records
         .iter()
-        .filter_map(|record| match record.seen {
-            Seen::Written { revision } => Some((revision, record)),
+        .filter_map(|record| match record.result {
+            OpResult::Written { revision } => Some((revision, record)),
             _ => None,
         })
         .collect();
-    let mut answered = writes.clone();
-    writes.sort_by_key(|(_, record)| record.called);
-    answered.sort_by_key(|(_, record)| record.answered);
-    let mut answered = answered.into_iter().peekable();
-    let mut highest: Option<(u64, &Record)> = None;
+    let mut completed = writes.clone();
+    writes.sort_by_key(|(_, record)| record.invoked);
+    completed.sort_by_key(|(_, record)| record.completed);
+    let mut completed = completed.into_iter().peekable();
+    let mut highest: Option<(u64, &OpRecord)> = None;
     for (revision, record) in writes {
-        while let Some(before) = answered.next_if(|(_, before)| before.answered < record.called) {
+        while let Some(before) = completed.next_if(|(_, before)| before.completed < record.invoked) {
             highest = highest.filter(|highest| highest.0 > before.0).or(Some(before));
         }
         if let Some((_, first)) = highest.filter(|(higher, _)| *higher >= revision) {
-            let what = "a write has a lower revision than one that was acknowledged before it was asked for";
-            return Err(contradiction(what, first, record));
+            let message = "a write has a lower revision than one that was acknowledged before it was asked for";
+            return Err(contradiction(message, first, record));
         }
     }
     Ok(())
@@ -69,40 +71,40 @@ mod tests {
     use super::*;
     use crate::linearizability::Condition;
 
-    fn written(called: u64, answered: u64, value: Value, revision: u64) -> Record {
-        Record {
+    fn written(invoked: u64, completed: u64, value: Value, revision: u64) -> OpRecord {
+        OpRecord {
             client: 0,
             member: 0,
             key: value.to_string(),
-            call: Call::Put(value, Condition::None),
-            seen: Seen::Written { revision },
-            called,
-            answered,
+            request: Request::Put(value, Condition::None),
+            result: OpResult::Written { revision },
+            invoked,
+            completed,
         }
     }
 
-    fn found(value: Value, revision: u64) -> Record {
-        Record {
-            call: Call::Get,
-            seen: Seen::Found { value, revision },
+    fn found(value: Value, revision: u64) -> OpRecord {
+        OpRecord {
+            request: Request::Get,
+            result: OpResult::Found { value, revision },
             ..written(0, 1, value, revision)
         }
     }
 
     #[test]
-    fn a_revision_stands_for_one_value() {
-        assert_eq!(values(&[written(0, 1, 7, 3), found(7, 3)]).unwrap().get(&3), Some(&7));
-        for (read, what) in [(found(8, 3), "two values"), (found(7, 4), "two revisions")] {
-            let error = values(&[written(0, 1, 7, 3), read]).unwrap_err();
-            assert!(error.contains(what), "{error}");
+    fn values_and_revisions_map_one_to_one() {
+        assert_eq!(values_by_revision(&[written(0, 1, 7, 3), found(7, 3)]).unwrap().get(&3), Some(&7));
+        for (read, message) in [(found(8, 3), "two values"), (found(7, 4), "two revisions")] {
+            let error = values_by_revision(&[written(0, 1, 7, 3), read]).unwrap_err();
+            assert!(error.contains(message), "{error}");
         }
     }
 
     #[test]
-    fn revisions_follow_time() {
-        assert!(in_order(&[written(0, 10, 1, 5), written(5, 15, 2, 4)]).is_ok(), "side by side");
-        assert!(in_order(&[written(0, 10, 1, 5), written(11, 15, 2, 6)]).is_ok());
-        assert!(in_order(&[written(0, 10, 1, 5), written(11, 15, 2, 4)]).is_err());
-        assert!(in_order(&[written(11, 15, 2, 4), written(0, 10, 1, 5), written(0, 9, 3, 1)]).is_err());
+    fn revisions_follow_real_time_order() {
+        assert!(check_order(&[written(0, 10, 1, 5), written(5, 15, 2, 4)]).is_ok(), "side by side");
+        assert!(check_order(&[written(0, 10, 1, 5), written(11, 15, 2, 6)]).is_ok());
+        assert!(check_order(&[written(0, 10, 1, 5), written(11, 15, 2, 4)]).is_err());
+        assert!(check_order(&[written(11, 15, 2, 4), written(0, 10, 1, 5), written(0, 9, 3, 1)]).is_err());
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use super::model::{Answer, Call, Operation};
+use super::model::{Operation, Request, Response};
 
 /// What becomes of writes without an answer whose value no one saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unseen {
+pub(super) enum UnobservedWrites {
     /// Taken as never done.
     Dropped,
     /// They may have been done at any time.
@@ -23,33 +23,33 @@ pub(super) struct Span {
 }
 
 /// One key's operations, sorted by call.
-pub(super) fn prepare(operations: &[Operation], unseen: Unseen) -> Vec<Span> {
-    let mut seen_by = HashMap::new();
+pub(super) fn prepare(operations: &[Operation], unobserved: UnobservedWrites) -> Vec<Span> {
+    let mut first_observed = HashMap::new();
     for operation in operations {
-        if let Some(value) = operation.witnessed() {
-            let end = seen_by.entry(value).or_insert(operation.answered);
-            *end = operation.answered.min(*end);
+        if let Some(value) = operation.observed_value() {
+            let end = first_observed.entry(value).or_insert(operation.completed);
+            *end = operation.completed.min(*end);
         }
     }
     let span = |operation: &Operation| {
         let mut operation = operation.clone();
-        if operation.answer != Answer::Unknown {
-            let end = Some(operation.answered);
+        if operation.response != Response::Unknown {
+            let end = Some(operation.completed);
             return Some(Span { operation, end });
         }
-        match operation.call {
+        match operation.request {
             // A read without an answer says nothing.
-            Call::Get => None,
-            Call::Delete => Some(Span { operation, end: None }),
-            Call::Put(value, _) => match seen_by.get(&value) {
+            Request::Get => None,
+            Request::Delete => Some(Span { operation, end: None }),
+            Request::Put(value, _) => match first_observed.get(&value) {
                 // Someone saw it: it was written, and before that answer.
                 Some(end) => {
-                    operation.answer = Answer::Written;
+                    operation.response = Response::Written;
                     // (Not before its own call: then the answer is what is wrong, and the search will say so.)
-                    let end = Some((*end).max(operation.called));
+                    let end = Some((*end).max(operation.invoked));
                     Some(Span { operation, end })
                 }
-                None if unseen == Unseen::Kept => Some(Span { operation, end: None }),
+                None if unobserved == UnobservedWrites::Kept => Some(Span { operation, end: None }),
                 None => None,
             },
         }

@@ -9,17 +9,17 @@ use std::collections::HashSet;
 use super::{model::Value, prepare::Span};
 
 /// Far more than any of our histories needs (a key of some hundred operations takes thousands), far less than a minute.
-const STEPS: u64 = 20_000_000;
+const MAX_STEPS: u64 = 20_000_000;
 
 /// Where the search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum SearchOutcome {
     /// At an order.
-    Explained,
+    Linearizable,
     /// There is none.
     Illegal,
-    /// After [`STEPS`].
-    GivenUp,
+    /// After [`MAX_STEPS`].
+    Undecided,
 }
 
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ struct Event {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// The list's first and last.
-    Border,
+    Sentinel,
     /// A call, and where its end is.
     Call(Option<usize>),
     End,
@@ -49,22 +49,22 @@ const BACK: usize = 1;
 impl Events {
     fn new(spans: &[Span]) -> Self {
         // At equal times the call comes first: the two then count as side by side.
-        let calls = spans.iter().enumerate().map(|(index, span)| (span.operation.called, 0, index));
+        let calls = spans.iter().enumerate().map(|(index, span)| (span.operation.invoked, 0, index));
         let ends = spans.iter().enumerate().filter_map(|(index, span)| Some((span.end?, 1, index)));
-        let mut moments: Vec<(u64, u8, usize)> = calls.chain(ends).collect();
-        moments.sort_unstable();
-        let border = Event {
+        let mut timeline: Vec<(u64, u8, usize)> = calls.chain(ends).collect();
+        timeline.sort_unstable();
+        let sentinel = Event {
             operation: usize::MAX,
-            kind: Kind::Border,
+            kind: Kind::Sentinel,
             previous: FRONT,
             next: BACK,
         };
-        let mut events = vec![border, border];
+        let mut events = vec![sentinel, sentinel];
         let mut calls = vec![FRONT; spans.len()];
         let mut last = FRONT;
-        for (_, what, operation) in moments {
+        for (_, rank, operation) in timeline {
             let index = events.len();
-            let kind = if what == 0 {
+            let kind = if rank == 0 {
                 calls[operation] = index;
                 Kind::Call(None)
             } else {
@@ -113,7 +113,7 @@ impl Events {
     }
 
     /// Undoes the last `lift`; the reverse order makes the neighbours right again.
-    fn put_back(&mut self, call: usize, end: Option<usize>) {
+    fn unlift(&mut self, call: usize, end: Option<usize>) {
         if let Some(end) = end {
             self.relink(end);
         }
@@ -123,9 +123,9 @@ impl Events {
 
 /// Which operations were taken.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Taken(Box<[u64]>);
+struct OpSet(Box<[u64]>);
 
-impl Taken {
+impl OpSet {
     fn flip(&mut self, operation: usize) {
         if let Some(word) = self.0.get_mut(operation / 64) {
             *word ^= 1 << (operation % 64);
@@ -134,45 +134,45 @@ impl Taken {
 }
 
 /// Looks for an order of the operations of one key.
-pub(super) fn search(spans: &[Span]) -> Outcome {
+pub(super) fn search(spans: &[Span]) -> SearchOutcome {
     let mut events = Events::new(spans);
-    let mut missing = spans.iter().filter(|span| span.end.is_some()).count();
+    let mut remaining = spans.iter().filter(|span| span.end.is_some()).count();
     let mut register: Option<Value> = None;
-    let mut taken = Taken(vec![0; spans.len().div_ceil(64)].into());
-    let mut visited: HashSet<(Taken, Option<Value>)> = HashSet::new();
+    let mut linearized = OpSet(vec![0; spans.len().div_ceil(64)].into());
+    let mut visited: HashSet<(OpSet, Option<Value>)> = HashSet::new();
     let mut choices: Vec<(usize, Option<usize>, Option<Value>)> = Vec::new();
-    let mut at = events.after(FRONT);
-    for _ in 0..STEPS {
-        if missing == 0 {
-            return Outcome::Explained;
+    let mut cursor = events.after(FRONT);
+    for _ in 0..MAX_STEPS {
+        if remaining == 0 {
+            return SearchOutcome::Linearizable;
         }
-        let event = events.event(at);
+        let event = events.event(cursor);
         if let Kind::Call(end) = event.kind {
             let effect = spans.get(event.operation).and_then(|span| span.operation.apply(register));
             if let Some(after) = effect {
-                taken.flip(event.operation);
-                if visited.insert((taken.clone(), after)) {
-                    choices.push((at, end, register));
+                linearized.flip(event.operation);
+                if visited.insert((linearized.clone(), after)) {
+                    choices.push((cursor, end, register));
                     register = after;
-                    missing -= usize::from(end.is_some());
-                    events.lift(at, end);
-                    at = events.after(FRONT);
+                    remaining -= usize::from(end.is_some());
+                    events.lift(cursor, end);
+                    cursor = events.after(FRONT);
                     continue;
                 }
-                taken.flip(event.operation);
+                linearized.flip(event.operation);
             }
-            at = events.after(at);
+            cursor = events.after(cursor);
             continue;
         }
         // The end of an operation that was not taken, or of the list: the last choice was wrong.
         let Some((call, end, before)) = choices.pop() else {
-            return Outcome::Illegal;
+            return SearchOutcome::Illegal;
         };
-        events.put_back(call, end);
-        taken.flip(events.event(call).operation);
+        events.unlift(call, end);
+        linearized.flip(events.event(call).operation);
         register = before;
-        missing += usize::from(end.is_some());
-        at = events.after(call);
+        remaining += usize::from(end.is_some());
+        cursor = events.after(call);
     }
-    Outcome::GivenUp
+    SearchOutcome::Undecided
 }

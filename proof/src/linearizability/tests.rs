@@ -2,49 +2,55 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Answer, Call, Condition, Counterexample, Operation, Value, Verdict, check};
-use crate::{dice::Dice, time_limit};
+use super::{Condition, Counterexample, Operation, Request, Response, Value, Verdict, check};
+use crate::{rng::SeededRng, time_limit};
 
 /// An operation on the key `k`, from one time to another.
-fn operation(client: u32, called: u64, answered: u64, call: Call, answer: Answer) -> Operation {
+fn operation(client: u32, invoked: u64, completed: u64, request: Request, response: Response) -> Operation {
     Operation {
         client,
         key: "k".to_owned(),
-        call,
-        answer,
-        called,
-        answered,
+        request,
+        response,
+        invoked,
+        completed,
     }
 }
 
-fn put(called: u64, answered: u64, value: Value) -> Operation {
-    operation(0, called, answered, Call::Put(value, Condition::None), Answer::Written)
+fn put(invoked: u64, completed: u64, value: Value) -> Operation {
+    operation(0, invoked, completed, Request::Put(value, Condition::None), Response::Written)
 }
 
-fn get(called: u64, answered: u64, found: Option<Value>) -> Operation {
-    operation(1, called, answered, Call::Get, Answer::Found(found))
+fn get(invoked: u64, completed: u64, found: Option<Value>) -> Operation {
+    operation(1, invoked, completed, Request::Get, Response::Found(found))
 }
 
-fn swap(called: u64, answered: u64, held: Value, value: Value) -> Operation {
-    operation(2, called, answered, Call::Put(value, Condition::Holds(held)), Answer::Written)
+fn swap(invoked: u64, completed: u64, expected: Value, value: Value) -> Operation {
+    operation(
+        2,
+        invoked,
+        completed,
+        Request::Put(value, Condition::Equals(expected)),
+        Response::Written,
+    )
 }
 
-fn delete(called: u64, answered: u64, existed: bool) -> Operation {
-    operation(3, called, answered, Call::Delete, Answer::Deleted { existed })
+fn delete(invoked: u64, completed: u64, existed: bool) -> Operation {
+    operation(3, invoked, completed, Request::Delete, Response::Deleted { existed })
 }
 
 fn unknown(mut operation: Operation) -> Operation {
-    operation.answer = Answer::Unknown;
+    operation.response = Response::Unknown;
     operation
 }
 
 #[track_caller]
-fn legal(history: &[Operation]) {
+fn assert_legal(history: &[Operation]) {
     assert_eq!(check(history), Verdict::Linearizable);
 }
 
 #[track_caller]
-fn illegal(history: &[Operation]) -> Counterexample {
+fn assert_illegal(history: &[Operation]) -> Counterexample {
     match check(history) {
         Verdict::Illegal(counterexample) => counterexample,
         other => panic!("{other:?}"),
@@ -52,8 +58,8 @@ fn illegal(history: &[Operation]) -> Counterexample {
 }
 
 #[test]
-fn one_after_the_other() {
-    legal(&[
+fn sequential_history_is_linearizable() {
+    assert_legal(&[
         get(0, 1, None),
         put(2, 3, 7),
         get(4, 5, Some(7)),
@@ -64,18 +70,18 @@ fn one_after_the_other() {
 }
 
 #[test]
-fn side_by_side_either_order_will_do() {
+fn concurrent_operations_may_take_either_order() {
     for found in [1, 2] {
-        legal(&[put(0, 10, 1), put(0, 10, 2), get(11, 12, Some(found))]);
+        assert_legal(&[put(0, 10, 1), put(0, 10, 2), get(11, 12, Some(found))]);
     }
     for found in [None, Some(1)] {
-        legal(&[put(0, 10, 1), get(3, 4, found)]);
+        assert_legal(&[put(0, 10, 1), get(3, 4, found)]);
     }
 }
 
 #[test]
-fn a_stale_read_is_found() {
-    let found = illegal(&[
+fn detects_stale_read() {
+    let found = assert_illegal(&[
         put(0, 1, 1),
         put(2, 3, 2),
         get(4, 5, Some(2)),
@@ -88,165 +94,165 @@ fn a_stale_read_is_found() {
 }
 
 #[test]
-fn two_reads_that_go_back_during_one_write_are_found() {
-    illegal(&[put(0, 1, 1), put(2, 20, 2), get(3, 4, Some(2)), get(5, 6, Some(1))]);
+fn detects_non_monotonic_reads_during_a_write() {
+    assert_illegal(&[put(0, 1, 1), put(2, 20, 2), get(3, 4, Some(2)), get(5, 6, Some(1))]);
 }
 
 #[test]
-fn a_lost_write_is_found() {
-    illegal(&[put(0, 1, 1), get(2, 3, None)]);
-    illegal(&[put(0, 1, 1), put(2, 3, 2), get(4, 5, Some(1))]);
+fn detects_lost_write() {
+    assert_illegal(&[put(0, 1, 1), get(2, 3, None)]);
+    assert_illegal(&[put(0, 1, 1), put(2, 3, 2), get(4, 5, Some(1))]);
 }
 
 #[test]
-fn a_deleted_record_that_comes_back_is_found() {
-    illegal(&[put(0, 1, 1), delete(2, 3, true), get(4, 5, None), get(6, 7, Some(1))]);
-    illegal(&[put(0, 1, 1), delete(2, 3, true), delete(4, 5, true)]);
+fn detects_resurrected_record() {
+    assert_illegal(&[put(0, 1, 1), delete(2, 3, true), get(4, 5, None), get(6, 7, Some(1))]);
+    assert_illegal(&[put(0, 1, 1), delete(2, 3, true), delete(4, 5, true)]);
 }
 
 #[test]
-fn one_state_that_two_conditions_consumed_is_found() {
-    illegal(&[put(0, 1, 1), swap(2, 10, 1, 2), swap(2, 10, 1, 3)]);
-    legal(&[put(0, 1, 1), swap(2, 10, 1, 2), swap(2, 10, 2, 3)]);
-    let create = |client, value| operation(client, 0, 10, Call::Put(value, Condition::Absent), Answer::Written);
-    illegal(&[create(1, 5), create(2, 6)]);
+fn detects_two_successful_swaps_of_one_value() {
+    assert_illegal(&[put(0, 1, 1), swap(2, 10, 1, 2), swap(2, 10, 1, 3)]);
+    assert_legal(&[put(0, 1, 1), swap(2, 10, 1, 2), swap(2, 10, 2, 3)]);
+    let create = |client, value| operation(client, 0, 10, Request::Put(value, Condition::Absent), Response::Written);
+    assert_illegal(&[create(1, 5), create(2, 6)]);
 }
 
 #[test]
-fn a_refusal_without_a_reason_is_found() {
-    let refused = |found| operation(4, 2, 3, Call::Put(9, Condition::Holds(1)), Answer::Refused(found));
-    illegal(&[put(0, 1, 1), refused(None)]);
-    legal(&[put(0, 1, 2), refused(None), get(4, 5, Some(2))]);
-    legal(&[put(0, 1, 2), refused(Some(Some(2)))]);
-    illegal(&[put(0, 1, 2), refused(Some(None))]);
+fn detects_unjustified_rejection() {
+    let rejected = |found| operation(4, 2, 3, Request::Put(9, Condition::Equals(1)), Response::Rejected(found));
+    assert_illegal(&[put(0, 1, 1), rejected(None)]);
+    assert_legal(&[put(0, 1, 2), rejected(None), get(4, 5, Some(2))]);
+    assert_legal(&[put(0, 1, 2), rejected(Some(Some(2)))]);
+    assert_illegal(&[put(0, 1, 2), rejected(Some(None))]);
 }
 
 #[test]
-fn a_write_without_an_answer_may_come_late_or_never() {
-    let open = unknown(put(0, 5, 1));
-    legal(&[open.clone(), get(6, 7, None)]);
-    legal(&[open.clone(), get(6, 7, None), get(8, 9, Some(1))]);
+fn unknown_put_may_apply_late_or_never() {
+    let pending = unknown(put(0, 5, 1));
+    assert_legal(&[pending.clone(), get(6, 7, None)]);
+    assert_legal(&[pending.clone(), get(6, 7, None), get(8, 9, Some(1))]);
     // Once it was seen it cannot be undone.
-    illegal(&[open.clone(), get(6, 7, Some(1)), get(8, 9, None)]);
+    assert_illegal(&[pending.clone(), get(6, 7, Some(1)), get(8, 9, None)]);
     // Nor come twice.
-    illegal(&[open.clone(), get(6, 7, Some(1)), put(8, 9, 2), get(10, 11, Some(1))]);
+    assert_illegal(&[pending.clone(), get(6, 7, Some(1)), put(8, 9, 2), get(10, 11, Some(1))]);
     // A value that no one saw may still be why something else was as it was.
-    legal(&[open.clone(), delete(6, 7, true)]);
-    illegal(&[open, delete(6, 7, true), delete(8, 9, true)]);
+    assert_legal(&[pending.clone(), delete(6, 7, true)]);
+    assert_illegal(&[pending, delete(6, 7, true), delete(8, 9, true)]);
 }
 
 #[test]
-fn a_delete_without_an_answer_may_come_late_or_never() {
-    let open = unknown(delete(2, 3, true));
-    legal(&[put(0, 1, 1), open.clone(), get(4, 5, Some(1)), get(6, 7, None)]);
-    legal(&[put(0, 1, 1), open.clone(), get(4, 5, Some(1))]);
-    illegal(&[put(0, 1, 1), open.clone(), get(4, 5, None), get(6, 7, Some(1))]);
+fn unknown_delete_may_apply_late_or_never() {
+    let pending = unknown(delete(2, 3, true));
+    assert_legal(&[put(0, 1, 1), pending.clone(), get(4, 5, Some(1)), get(6, 7, None)]);
+    assert_legal(&[put(0, 1, 1), pending.clone(), get(4, 5, Some(1))]);
+    assert_illegal(&[put(0, 1, 1), pending.clone(), get(4, 5, None), get(6, 7, Some(1))]);
 }
 
 #[test]
-fn a_condition_without_an_answer_holds_or_does_nothing() {
-    let open = unknown(swap(2, 3, 1, 2));
-    legal(&[put(0, 1, 1), open.clone(), get(4, 5, Some(2))]);
-    legal(&[put(0, 1, 1), open.clone(), put(4, 5, 3), get(6, 7, Some(3))]);
+fn unknown_conditional_put_applies_only_if_its_condition_holds() {
+    let pending = unknown(swap(2, 3, 1, 2));
+    assert_legal(&[put(0, 1, 1), pending.clone(), get(4, 5, Some(2))]);
+    assert_legal(&[put(0, 1, 1), pending.clone(), put(4, 5, 3), get(6, 7, Some(3))]);
     let late = unknown(swap(4, 5, 1, 2));
-    illegal(&[put(0, 1, 1), put(2, 3, 4), late, get(6, 7, Some(2))]);
+    assert_illegal(&[put(0, 1, 1), put(2, 3, 4), late, get(6, 7, Some(2))]);
 }
 
 #[test]
-fn keys_are_checked_apart() {
+fn keys_are_checked_independently() {
     let mut other = put(0, 1, 1);
     other.key = "other".to_owned();
-    legal(&[other.clone(), get(2, 3, None)]);
+    assert_legal(&[other.clone(), get(2, 3, None)]);
     let mut stale = get(2, 3, None);
     stale.key = "other".to_owned();
-    assert_eq!(illegal(&[put(0, 1, 5), get(2, 3, Some(5)), other, stale]).key, "other");
+    assert_eq!(assert_illegal(&[put(0, 1, 5), get(2, 3, Some(5)), other, stale]).key, "other");
 }
 
 /// A register that is really atomic, asked by clients whose calls and answers are spread around the moment of effect.
-fn simulated(seed: u64, count: usize, clients: u32, keys: u64) -> Vec<Operation> {
-    let mut dice = Dice::new(seed);
-    let mut free = vec![0_u64; clients as usize];
-    let mut moments = Vec::new();
+fn simulate(seed: u64, count: usize, clients: u32, keys: u64) -> Vec<Operation> {
+    let mut rng = SeededRng::new(seed);
+    let mut idle_at = vec![0_u64; clients as usize];
+    let mut schedule = Vec::new();
     for number in 0..count {
-        let client = dice.index(clients as usize);
-        let called = free[client] + dice.below(50);
-        let effect = called + dice.below(100);
-        let answered = effect + dice.below(100);
-        free[client] = answered + 1;
-        moments.push((
+        let client = rng.index(clients as usize);
+        let invoked = idle_at[client] + rng.below(50);
+        let effect = invoked + rng.below(100);
+        let completed = effect + rng.below(100);
+        idle_at[client] = completed + 1;
+        schedule.push((
             effect,
             number as u64,
             client as u32,
-            called,
-            answered,
-            number as u64 / 3_000 * keys + dice.below(keys),
+            invoked,
+            completed,
+            number as u64 / 3_000 * keys + rng.below(keys),
         ));
     }
-    moments.sort_unstable();
+    schedule.sort_unstable();
     let mut registers = std::collections::HashMap::new();
     let mut history = Vec::new();
-    for (_, value, client, called, answered, key) in moments {
+    for (_, value, client, invoked, completed, key) in schedule {
         let register: &mut Option<Value> = registers.entry(key).or_default();
-        let (call, answer) = match dice.below(10) {
-            0..5 => (Call::Get, Answer::Found(*register)),
-            5..8 => (Call::Put(value, Condition::None), Answer::Written),
+        let (request, response) = match rng.below(10) {
+            0..5 => (Request::Get, Response::Found(*register)),
+            5..8 => (Request::Put(value, Condition::None), Response::Written),
             8 => {
-                let held = (*register).filter(|_| dice.percent(70)).unwrap_or(u64::MAX);
-                let answer = if *register == Some(held) {
-                    Answer::Written
+                let expected = (*register).filter(|_| rng.percent(70)).unwrap_or(u64::MAX);
+                let response = if *register == Some(expected) {
+                    Response::Written
                 } else {
-                    Answer::Refused(Some(*register))
+                    Response::Rejected(Some(*register))
                 };
-                (Call::Put(value, Condition::Holds(held)), answer)
+                (Request::Put(value, Condition::Equals(expected)), response)
             }
             _ => (
-                Call::Delete,
-                Answer::Deleted {
+                Request::Delete,
+                Response::Deleted {
                     existed: register.is_some(),
                 },
             ),
         };
-        match (call, answer) {
-            (Call::Put(value, _), Answer::Written) => *register = Some(value),
-            (Call::Delete, _) => *register = None,
+        match (request, response) {
+            (Request::Put(value, _), Response::Written) => *register = Some(value),
+            (Request::Delete, _) => *register = None,
             _ => {}
         }
         // The client of some never hears of it; some of those never take effect (their effect was taken back at once, before anyone looked).
-        let lost = dice.percent(3) && call != Call::Get;
+        let lost = rng.percent(3) && request != Request::Get;
         history.push(Operation {
             client,
             key: key.to_string(),
-            call,
-            answer: if lost { Answer::Unknown } else { answer },
-            called,
-            answered,
+            request,
+            response: if lost { Response::Unknown } else { response },
+            invoked,
+            completed,
         });
     }
     history
 }
 
 #[test]
-fn a_large_linearizable_history_is_accepted() {
-    let history = simulated(11, 25_000, 32, 8);
-    let begun = Instant::now();
-    legal(&history);
+fn accepts_large_linearizable_history() {
+    let history = simulate(11, 25_000, 32, 8);
+    let started = Instant::now();
+    assert_legal(&history);
     let what = format!("check of {} operations by 32 clients", history.len());
-    time_limit::check(&what, begun.elapsed(), Duration::from_secs(60));
+    time_limit::check(&what, started.elapsed(), Duration::from_secs(60));
 }
 
 /// The twin of the test above: one wrong answer among many is found wherever it is.
 #[test]
-fn one_stale_read_among_thousands_is_found() {
+fn detects_one_stale_read_among_thousands() {
     for seed in 0..6 {
-        let mut history = simulated(seed, 4_000, 16, 8);
-        legal(&history);
-        let mut dice = Dice::new(seed);
+        let mut history = simulate(seed, 4_000, 16, 8);
+        assert_legal(&history);
+        let mut rng = SeededRng::new(seed);
         // A read gets the value that another read of its key, answered long before it was called, had found, when a write came between.
-        let victim = std::iter::repeat_with(|| dice.index(history.len()))
-            .find(|index| matches!(history[*index].answer, Answer::Found(Some(_))) && stale(&history, *index).is_some())
+        let victim = std::iter::repeat_with(|| rng.index(history.len()))
+            .find(|index| matches!(history[*index].response, Response::Found(Some(_))) && stale_value(&history, *index).is_some())
             .unwrap();
-        history[victim].answer = Answer::Found(stale(&history, victim));
-        let found = illegal(&history);
+        history[victim].response = Response::Found(stale_value(&history, victim));
+        let found = assert_illegal(&history);
         assert_eq!(found.key, history[victim].key, "seed {seed}");
         assert!(
             found.operations.iter().any(|operation| *operation == history[victim]),
@@ -256,19 +262,24 @@ fn one_stale_read_among_thousands_is_found() {
 }
 
 /// A value of the key that was certainly overwritten before the operation was called.
-fn stale(history: &[Operation], index: usize) -> Option<Value> {
+fn stale_value(history: &[Operation], index: usize) -> Option<Value> {
     let reader = &history[index];
-    let earlier = |operation: &&Operation| operation.key == reader.key && operation.answered < reader.called;
+    let earlier = |operation: &&Operation| operation.key == reader.key && operation.completed < reader.invoked;
     let overwriting = history
         .iter()
         .filter(earlier)
-        .filter(|operation| matches!((operation.call, operation.answer), (Call::Put(_, Condition::None), Answer::Written)))
-        .max_by_key(|operation| operation.called)?;
+        .filter(|operation| {
+            matches!(
+                (operation.request, operation.response),
+                (Request::Put(_, Condition::None), Response::Written)
+            )
+        })
+        .max_by_key(|operation| operation.invoked)?;
     history
         .iter()
-        .filter(|operation| operation.key == reader.key && operation.answered < overwriting.called)
-        .find_map(|operation| match (operation.call, operation.answer) {
-            (Call::Put(value, _), Answer::Written) => Some(value),
+        .filter(|operation| operation.key == reader.key && operation.completed < overwriting.invoked)
+        .find_map(|operation| match (operation.request, operation.response) {
+            (Request::Put(value, _), Response::Written) => Some(value),
             _ => None,
         })
 }

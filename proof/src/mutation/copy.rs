@@ -14,17 +14,17 @@ use anyhow::{Context, Result, bail};
 ///
 /// # Errors
 /// When git or the disk refuses.
-pub fn tracked(root: &Path, to: &Path) -> Result<()> {
-    let listed = Command::new("git")
+pub fn sync_tree(root: &Path, to: &Path) -> Result<()> {
+    let output = Command::new("git")
         .arg("-C")
         .arg(root)
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
         .output()
         .context("git")?;
-    if !listed.status.success() {
-        bail!("git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
+    if !output.status.success() {
+        bail!("git ls-files: {}", String::from_utf8_lossy(&output.stderr));
     }
-    let names: BTreeSet<PathBuf> = String::from_utf8(listed.stdout)?
+    let names: BTreeSet<PathBuf> = String::from_utf8(output.stdout)?
         .split('\0')
         .filter(|name| !name.is_empty() && root.join(name).is_file())
         .map(PathBuf::from)
@@ -32,11 +32,11 @@ pub fn tracked(root: &Path, to: &Path) -> Result<()> {
     for name in &names {
         let (from, to) = (root.join(name), to.join(name));
         let bytes = fs::read(&from)?;
-        if fs::read(&to).is_ok_and(|there| there == bytes) {
+        if fs::read(&to).is_ok_and(|existing| existing == bytes) {
             continue;
         }
-        if let Some(folder) = to.parent() {
-            fs::create_dir_all(folder)?;
+        if let Some(directory) = to.parent() {
+            fs::create_dir_all(directory)?;
         }
         fs::copy(&from, &to).with_context(|| format!("cannot copy {}", name.display()))?;
         // The copy is new, whatever the age of the original: cargo compares times.
@@ -45,15 +45,15 @@ pub fn tracked(root: &Path, to: &Path) -> Result<()> {
             .open(&to)?
             .set_modified(std::time::SystemTime::now())?;
     }
-    remove_others(to, to, &names)
+    remove_stale(to, to, &names)
 }
 
-fn remove_others(top: &Path, folder: &Path, names: &BTreeSet<PathBuf>) -> Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn remove_stale(root: &Path, directory: &Path, names: &BTreeSet<PathBuf>) -> Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
-            remove_others(top, &path, names)?;
-        } else if !names.contains(path.strip_prefix(top)?) {
+            remove_stale(root, &path, names)?;
+        } else if !names.contains(path.strip_prefix(root)?) {
             fs::remove_file(&path)?;
         }
     }

@@ -53,11 +53,11 @@ pub struct Check {
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
     /// How long it may take.
-    #[serde(default = "five")]
+    #[serde(default = "default_minutes")]
     pub minutes: u64,
 }
 
-fn five() -> u64 {
+fn default_minutes() -> u64 {
     5
 }
 
@@ -99,9 +99,9 @@ impl Mutant {
 ///
 /// # Errors
 /// When one cannot be read or does not fit.
-pub fn read(folder: &Path, root: &Path) -> Result<Vec<Mutant>> {
+pub fn load_all(directory: &Path, root: &Path) -> Result<Vec<Mutant>> {
     let mut mutants = Vec::new();
-    for file in fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))? {
+    for file in fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))? {
         let path = file?.path();
         let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".yaml"));
         let name = name.with_context(|| format!("{}: only NAME.yaml belongs here", path.display()))?;
@@ -110,7 +110,7 @@ pub fn read(folder: &Path, root: &Path) -> Result<Vec<Mutant>> {
         mutant.apply(&fs::read_to_string(&source).with_context(|| format!("{name}: cannot read {}", source.display()))?)?;
         mutants.push(mutant);
     }
-    mutants.sort_by(|one, other| one.name.cmp(&other.name));
+    mutants.sort_by(|left, right| left.name.cmp(&right.name));
     Ok(mutants)
 }
 
@@ -122,7 +122,7 @@ mod tests {
         "proves: p\nfile: node/src/lib.rs\nfind: pub mod log;\nreplace: pub mod lag;\ncheck: [cargo, test, -p, kvfleet-node, log]\n";
 
     #[test]
-    fn a_mutant_changes_the_one_place_that_it_names() {
+    fn apply_requires_exactly_one_match() {
         let mutant = Mutant::parse("m", TEXT).unwrap();
         assert_eq!(mutant.apply("a\npub mod log;\nb").unwrap(), "a\npub mod lag;\nb");
         let absent = mutant.apply("a").unwrap_err().to_string();
@@ -133,20 +133,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_mutant_is_refused() {
-        for (text, wanted) in [
+    fn invalid_mutants_are_rejected() {
+        for (text, expected) in [
             (TEXT.replace("pub mod lag;", "pub mod log;"), "changes nothing"),
             (TEXT.replace("[cargo, test, -p", "[make, test, -p"), "only tests tell"),
             (TEXT.replace("proves: p\n", ""), "proves"),
         ] {
             let error = Mutant::parse("m", &text).unwrap_err().to_string();
-            assert!(error.contains(wanted), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn every_mutant_of_this_repository_fits_its_code() {
+    fn every_mutant_in_the_repository_applies() {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-        assert!(!read(&here.join("mutations"), here.parent().unwrap()).unwrap().is_empty());
+        assert!(!load_all(&here.join("mutations"), here.parent().unwrap()).unwrap().is_empty());
     }
 }

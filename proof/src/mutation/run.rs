@@ -16,12 +16,12 @@ use anyhow::{Context, Result, bail};
 use super::mutant::{Check, Mutant};
 
 /// Builds are slow on a busy machine; one that takes longer than this hangs.
-const BUILD: Duration = Duration::from_secs(30 * 60);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Between two looks whether a command has ended.
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The copy that is changed, and where it is built.
-pub struct Bench {
+pub struct Sandbox {
     /// The copy's root.
     pub root: PathBuf,
     /// cargo's target directory, shared by all.
@@ -30,7 +30,7 @@ pub struct Bench {
 
 /// How a check ended.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CheckOutcome {
     /// So many tests ran, and none failed.
     Passed {
         /// How many.
@@ -43,13 +43,13 @@ pub enum Outcome {
     },
 }
 
-struct Ended {
+struct CommandResult {
     success: bool,
     timed_out: bool,
     output: String,
 }
 
-impl Bench {
+impl Sandbox {
     /// Runs a check on the code as it is. It must pass, and at least one test must have run.
     ///
     /// # Errors
@@ -57,9 +57,9 @@ impl Bench {
     pub fn baseline(&self, check: &Check) -> Result<u64> {
         self.build(check).context("the code as it is")?;
         match self.check(check)? {
-            Outcome::Passed { tests: 0 } => bail!("`{}` runs no test, so it can catch nothing", check.check.join(" ")),
-            Outcome::Passed { tests } => Ok(tests),
-            Outcome::Failed { by } => bail!("`{}` fails on the code as it is: {by}", check.check.join(" ")),
+            CheckOutcome::Passed { tests: 0 } => bail!("`{}` runs no test, so it can catch nothing", check.check.join(" ")),
+            CheckOutcome::Passed { tests } => Ok(tests),
+            CheckOutcome::Failed { by } => bail!("`{}` fails on the code as it is: {by}", check.check.join(" ")),
         }
     }
 
@@ -67,7 +67,7 @@ impl Bench {
     ///
     /// # Errors
     /// When it does not compile: that is no catch.
-    pub fn mutate(&self, mutant: &Mutant) -> Result<Outcome> {
+    pub fn mutate(&self, mutant: &Mutant) -> Result<CheckOutcome> {
         let path = self.root.join(&mutant.file);
         let original = fs::read_to_string(&path)?;
         fs::write(&path, mutant.apply(&original)?)?;
@@ -81,32 +81,32 @@ impl Bench {
         let program = check.check.iter().take_while(|word| *word != "--").cloned();
         commands.push(program.chain(["--no-run".to_owned()]).collect());
         for command in commands {
-            let ended = self.run(&command, check, BUILD)?;
-            if !ended.success {
-                bail!("`{}` fails:\n{}", command.join(" "), end_of(&ended.output));
+            let result = self.run(&command, check, BUILD_TIMEOUT)?;
+            if !result.success {
+                bail!("`{}` fails:\n{}", command.join(" "), tail(&result.output));
             }
         }
         Ok(())
     }
 
-    fn check(&self, check: &Check) -> Result<Outcome> {
-        let ended = self.run(&check.check, check, Duration::from_secs(check.minutes * 60))?;
-        if ended.timed_out {
-            return Ok(Outcome::Failed {
+    fn check(&self, check: &Check) -> Result<CheckOutcome> {
+        let result = self.run(&check.check, check, Duration::from_secs(check.minutes * 60))?;
+        if result.timed_out {
+            return Ok(CheckOutcome::Failed {
                 by: format!("it hung: no end within {} min", check.minutes),
             });
         }
-        if ended.success {
-            return Ok(Outcome::Passed {
-                tests: tests_run(&ended.output),
+        if result.success {
+            return Ok(CheckOutcome::Passed {
+                tests: tests_run(&result.output),
             });
         }
-        Ok(Outcome::Failed {
-            by: first_failure(&ended.output).unwrap_or_else(|| end_of(&ended.output)),
+        Ok(CheckOutcome::Failed {
+            by: first_failure(&result.output).unwrap_or_else(|| tail(&result.output)),
         })
     }
 
-    fn run(&self, command: &[String], check: &Check, patience: Duration) -> Result<Ended> {
+    fn run(&self, command: &[String], check: &Check, timeout: Duration) -> Result<CommandResult> {
         let (program, arguments) = command.split_first().context("a command has a first word")?;
         fs::create_dir_all(&self.target)?;
         let log = self.target.join("output.log");
@@ -126,21 +126,21 @@ impl Bench {
             .process_group(0)
             .spawn()
             .with_context(|| program.clone())?;
-        let end = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let status = loop {
             if let Some(status) = child.try_wait()? {
                 break Some(status);
             }
-            if Instant::now() > end {
+            if Instant::now() > deadline {
                 Command::new("kill").args(["-9", "--", &format!("-{}", child.id())]).status()?;
                 child.wait()?;
                 break None;
             }
-            thread::sleep(PAUSE);
+            thread::sleep(POLL_INTERVAL);
         };
         let mut output = Vec::new();
         File::open(&log)?.read_to_end(&mut output)?;
-        Ok(Ended {
+        Ok(CommandResult {
             success: status.is_some_and(|status| status.success()),
             timed_out: status.is_none(),
             output: String::from_utf8_lossy(&output).into_owned(),
@@ -149,12 +149,12 @@ impl Bench {
 }
 
 /// Every check once, in order.
-pub fn distinct(mutants: &[Mutant]) -> BTreeSet<&Check> {
+pub fn distinct_checks(mutants: &[Mutant]) -> BTreeSet<&Check> {
     mutants.iter().map(|mutant| &mutant.check).collect()
 }
 
 /// Where the copy and its builds are, below the target directory in use.
-pub fn place(root: &Path) -> PathBuf {
+pub fn work_dir(root: &Path) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     target.join("mutations")
 }
@@ -179,7 +179,7 @@ fn first_failure(output: &str) -> Option<String> {
     Some(if more > 0 { format!("{first} and {more} more") } else { first })
 }
 
-fn end_of(output: &str) -> String {
+fn tail(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     lines.get(lines.len().saturating_sub(25)..).unwrap_or_default().join("\n")
 }
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn output_tells_how_many_tests_ran_and_which_failed_first() {
+    fn parses_test_count_and_first_failure() {
         let output = "running 2 tests\ntest a::b ... ok\ntest a::d ... FAILED\ntest a::c ... FAILED\n\nrunning 0 tests\n";
         assert_eq!(tests_run(output), 2);
         assert_eq!(first_failure(output).unwrap(), "a::c and 1 more");
@@ -207,24 +207,24 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_hangs_is_ended_with_its_children() {
+    fn hung_command_is_killed_with_its_children() {
         let target = std::env::temp_dir().join(format!("mutations-{}", std::process::id()));
-        let bench = Bench {
+        let sandbox = Sandbox {
             root: std::env::temp_dir(),
             target: target.clone(),
         };
         let command = ["sh", "-c", "sleep 600 & echo $!; wait"].map(str::to_owned);
-        let ended = bench.run(&command, &check(&[]), Duration::from_millis(500)).unwrap();
+        let result = sandbox.run(&command, &check(&[]), Duration::from_millis(500)).unwrap();
         fs::remove_dir_all(&target).unwrap();
-        assert!(ended.timed_out && !ended.success);
-        let is_gone = || {
-            let state = fs::read_to_string(format!("/proc/{}/stat", ended.output.trim())).unwrap_or_default();
+        assert!(result.timed_out && !result.success);
+        let has_exited = || {
+            let state = fs::read_to_string(format!("/proc/{}/stat", result.output.trim())).unwrap_or_default();
             state.is_empty() || state.contains(") Z ")
         };
-        let patience = Instant::now() + Duration::from_secs(20);
-        while !is_gone() {
-            assert!(Instant::now() < patience, "the child lives on");
-            thread::sleep(PAUSE);
+        let deadline = Instant::now() + Duration::from_secs(20);
+        while !has_exited() {
+            assert!(Instant::now() < deadline, "the child lives on");
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }

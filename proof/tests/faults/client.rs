@@ -7,8 +7,8 @@ use kvfleet_client::data::{
     AddOptions, Check, Client, Error, GetOptions, Operation, Patch, PutOptions, Record, ScanOptions, Transaction, Written,
 };
 use kvfleet_proof::{
-    fleet::{Disks, Shape, TENANT},
-    verdict,
+    fleet::{Disks, FleetSpec, TENANT},
+    harness,
 };
 use serde_json::json;
 
@@ -18,11 +18,11 @@ use serde_json::json;
 mod tour;
 
 /// For a call with all its repetitions: a new group may still be raising its level.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The code and the pointer of a refusal.
-fn refused<T>(answer: Result<T, Error>) -> Result<(&'static str, Option<String>)> {
-    match answer {
+fn rejection<T>(result: Result<T, Error>) -> Result<(&'static str, Option<String>)> {
+    match result {
         Ok(_) => anyhow::bail!("it was not refused"),
         Err(Error::Refused(problem)) => Ok((problem.code.as_str(), problem.pointer)),
         Err(other) => Err(other.into()),
@@ -42,16 +42,16 @@ fn plain() -> PutOptions {
 
 /// covers row 37
 #[test]
-fn the_client_makes_every_call() {
-    let one = Shape {
+fn client_supports_every_data_operation() {
+    let spec = FleetSpec {
         members: 1,
-        ..Shape::three(Disks::Shared)
+        ..FleetSpec::three(Disks::Shared)
     };
-    verdict::on_fleet(one, async |fleet| {
-        let client = fleet.client(0, Duration::from_secs(5))?.repeating(PATIENCE);
+    harness::on_fleet(spec, async |fleet| {
+        let client = fleet.client(0, Duration::from_secs(5))?.with_retries(RETRY_TIMEOUT);
         records(&client).await.context("records")?;
         changes(&client).await.context("changes")?;
-        many(&client).await.context("many at once")?;
+        batches(&client).await.context("many at once")?;
         pages(&client).await.context("pages")?;
         tour::tour(&client).await.context("the example")?;
 
@@ -65,8 +65,8 @@ fn the_client_makes_every_call() {
 
         // A read goes on while the member is away; without leave to repeat it fails at once.
         fleet.member(0).kill()?;
-        let once = fleet.client(0, Duration::from_secs(5))?;
-        ensure!(once.get("a").await.is_err_and(|error| error.is_retryable()));
+        let no_retries = fleet.client(0, Duration::from_secs(5))?;
+        ensure!(no_retries.get("a").await.is_err_and(|error| error.is_retryable()));
         let (read, started) = tokio::join!(client.get("a"), async { fleet.start_member(0) });
         started?;
         assert_eq!(read?.context("it was acknowledged")?.value, "2");
@@ -83,7 +83,7 @@ async fn records(client: &Client) -> Result<()> {
     };
     let second = client.put("a", "2", &guarded).await?;
     ensure!(!second.created && second.revision > first.revision);
-    assert_eq!(refused(client.put("a", "3", &guarded).await)?.0, "precondition-failed");
+    assert_eq!(rejection(client.put("a", "3", &guarded).await)?.0, "precondition-failed");
 
     let read = GetOptions {
         min_revision: Some(second.revision),
@@ -96,7 +96,7 @@ async fn records(client: &Client) -> Result<()> {
     let Written { created, .. } = client.create("dots/../o", json!({"n": 1}), &PutOptions::default()).await?;
     ensure!(created);
     let again = client.create("dots/../o", "2", &PutOptions::default()).await;
-    assert_eq!(refused(again)?.0, "key-exists");
+    assert_eq!(rejection(again)?.0, "key-exists");
     ensure!(client.delete("dots/../o").await?);
     ensure!(!client.delete("dots/../o").await?);
     ensure!(client.get("dots/../o").await?.is_none());
@@ -131,7 +131,7 @@ async fn changes(client: &Client) -> Result<()> {
     let stepped = client.patch("order", &steps, &PutOptions::default()).await?;
     assert_eq!(text(&stepped.record.context("the record")?), r#"{"state":"paid","tags":["a"]}"#);
     let absent = client.patch("none", &Patch::Keep, &options).await;
-    assert_eq!(refused(absent)?.0, "key-not-found");
+    assert_eq!(rejection(absent)?.0, "key-not-found");
 
     assert_eq!(client.add("visits", 5).await?.value, 5);
     let bounded = AddOptions {
@@ -139,12 +139,12 @@ async fn changes(client: &Client) -> Result<()> {
         ..AddOptions::default()
     };
     assert_eq!(client.add_with("visits", -2, &bounded).await?.value, 3);
-    assert_eq!(refused(client.add_with("visits", -4, &bounded).await)?.0, "out-of-bounds");
+    assert_eq!(rejection(client.add_with("visits", -4, &bounded).await)?.0, "out-of-bounds");
     Ok(())
 }
 
-async fn many(client: &Client) -> Result<()> {
-    let done = client
+async fn batches(client: &Client) -> Result<()> {
+    let result = client
         .batch(&[
             Operation::put("bytes", vec![255, 0]),
             Operation::add("visits", 1).max(4),
@@ -152,12 +152,15 @@ async fn many(client: &Client) -> Result<()> {
             Operation::delete("text").if_exists(),
         ])
         .await?;
-    assert_eq!(done.updated, ["bytes", "visits", "order", "text"]);
-    assert_eq!(done.results[1].value.as_deref(), Some("4"));
-    let impossible = [Operation::put("b", "1"), Operation::create("a", "1")];
-    assert_eq!(refused(client.batch(&impossible).await)?, ("key-exists", Some("/ops/1".to_owned())));
-    let partly = client.batch_of_each(&impossible).await?;
-    assert_eq!((partly.updated, partly.results[1].status), (vec!["b".to_owned()], 409));
+    assert_eq!(result.updated, ["bytes", "visits", "order", "text"]);
+    assert_eq!(result.results[1].value.as_deref(), Some("4"));
+    let conflicting = [Operation::put("b", "1"), Operation::create("a", "1")];
+    assert_eq!(
+        rejection(client.batch(&conflicting).await)?,
+        ("key-exists", Some("/ops/1".to_owned()))
+    );
+    let partial = client.batch_non_atomic(&conflicting).await?;
+    assert_eq!((partial.updated, partial.results[1].status), (vec!["b".to_owned()], 409));
 
     let lock = Transaction {
         checks: vec![Check::absent("lock"), Check::exists("a")],
@@ -172,11 +175,11 @@ async fn many(client: &Client) -> Result<()> {
         .batch(&[Operation::put("range/1", "v"), Operation::put("range/2", "v")])
         .await?;
     assert_eq!(client.would_delete("range/").await?, 2);
-    let gone = client.delete_range("range/").await?;
-    assert_eq!(gone.deleted, Some(2));
-    let revision = gone.revision.context("a revision")?;
+    let deleted = client.delete_range("range/").await?;
+    assert_eq!(deleted.deleted, Some(2));
+    let revision = deleted.revision.context("a revision")?;
     assert_eq!(client.left_to_delete(revision).await?.left, 0);
-    let all = refused(client.delete_range("").await)?;
+    let all = rejection(client.delete_range("").await)?;
     assert_eq!(all, ("invalid-parameter", Some("all".to_owned())));
     Ok(())
 }

@@ -6,62 +6,63 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, Consistency, GetOptions, PutOptions};
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Fleet, Shape},
-    history::{Load, Plan, Recorder},
-    time_limit, verdict,
+    fleet::{Disks, Fleet, FleetSpec},
+    harness,
+    history::{Load, Recorder, Workload},
+    rng::{self, SeededRng},
+    time_limit,
 };
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 /// How long a short-lived record lives …
-const SHORT: Duration = Duration::from_secs(2);
+const SHORT_TTL: Duration = Duration::from_secs(2);
 /// … may live at least: time runs faster by a hundredth, and is told in milliseconds …
-const EARLIEST: Duration = Duration::from_millis(1_950);
+const MIN_LIFETIME: Duration = Duration::from_millis(1_950);
 /// … and at most, from the acknowledgement of the put to the start of a read that finds it: time runs slower by a tenth.
-const LATEST: Duration = Duration::from_secs(6);
+const MAX_LIFETIME: Duration = Duration::from_secs(6);
 /// Benchmark limit for a leader with a wrong clock to transfer leadership, which it starts after 3 s.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(15);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Whose {
-    Leaders,
-    Followers,
+enum Role {
+    Leader,
+    Follower,
 }
 
 #[test]
-fn no_clock_of_three_expires_anything_or_stops_time() {
+fn clock_step_does_not_affect_expiry_with_three_members() {
     let steps = [
-        (Whose::Leaders, 2 * HOUR_MS),
-        (Whose::Leaders, -DAY_MS),
-        (Whose::Followers, DAY_MS),
-        (Whose::Followers, -10_000),
+        (Role::Leader, 2 * HOUR_MS),
+        (Role::Leader, -DAY_MS),
+        (Role::Follower, DAY_MS),
+        (Role::Follower, -10_000),
     ];
-    stepped(3, 3, &steps);
+    run_steps(3, 3, &steps);
 }
 
 #[test]
-fn no_clock_of_two_that_are_left_of_three_expires_anything_or_stops_time() {
-    stepped(3, 2, &[(Whose::Leaders, DAY_MS), (Whose::Leaders, -DAY_MS)]);
+fn clock_step_does_not_affect_expiry_with_two_of_three_members() {
+    run_steps(3, 2, &[(Role::Leader, DAY_MS), (Role::Leader, -DAY_MS)]);
 }
 
 #[test]
-fn the_clock_of_a_member_alone_expires_nothing_and_stops_no_time() {
-    stepped(1, 1, &[(Whose::Leaders, 2 * HOUR_MS), (Whose::Leaders, -DAY_MS)]);
+fn clock_step_does_not_affect_expiry_with_one_member() {
+    run_steps(1, 1, &[(Role::Leader, 2 * HOUR_MS), (Role::Leader, -DAY_MS)]);
 }
 
-fn stepped(members: usize, running: usize, steps: &[(Whose, i64)]) {
-    let shape = Shape {
+fn run_steps(members: usize, running: usize, steps: &[(Role, i64)]) {
+    let spec = FleetSpec {
         members,
-        clocks: true,
-        ..Shape::three(Disks::Shared)
+        fake_clocks: true,
+        ..FleetSpec::three(Disks::Shared)
     };
-    verdict::on_fleet(shape, async |fleet| rounds(fleet, running, steps).await);
+    harness::on_fleet(spec, async |fleet| step_clocks(fleet, running, steps).await);
 }
 
-async fn rounds(fleet: &mut Fleet, running: usize, steps: &[(Whose, i64)]) -> Result<()> {
-    let seed = dice::seed();
+async fn step_clocks(fleet: &mut Fleet, running: usize, steps: &[(Role, i64)]) -> Result<()> {
+    let seed = rng::seed();
     let members = fleet.size();
     println!("{running} of {members} members, {} steps: KVFLEET_SEED={seed}", steps.len());
     // The last ones are away.
@@ -72,42 +73,42 @@ async fn rounds(fleet: &mut Fleet, running: usize, steps: &[(Whose, i64)]) -> Re
     let clients = clients.collect::<Result<Vec<_>>>()?;
     let all: Vec<usize> = (0..running).collect();
     let recorder = Recorder::default();
-    let plan = Plan {
+    let workload = Workload {
         members: &all,
         clients: 3,
-        ..Plan::mixed("clocks")
+        ..Workload::mixed("clocks")
     };
-    let mut load = Load::start(fleet, &plan, &Dice::new(seed), &recorder)?;
-    load.more(50).await?;
-    for (number, (whose, step)) in steps.iter().enumerate() {
+    let mut load = Load::start(fleet, &workload, &SeededRng::new(seed), &recorder)?;
+    load.wait_for(50).await?;
+    for (number, (role, step)) in steps.iter().enumerate() {
         let leader = fleet.leader().await?;
-        let wrong = match whose {
-            Whose::Leaders => leader,
-            Whose::Followers => (leader + 1) % running,
+        let skewed = match role {
+            Role::Leader => leader,
+            Role::Follower => (leader + 1) % running,
         };
-        let long = format!("hour-{number}");
-        put(&clients[leader], &long, Duration::from_secs(3_600)).await?;
-        fleet.set_clock(wrong, *step)?;
-        let lived = short_lived(&clients, &format!("short-{number}")).await?;
-        let what = format!("{running} of {members} members, {whose:?} clock stepped by {step} ms: lifetime of a record of {SHORT:?}");
-        time_limit::check(&what, lived, LATEST);
-        present(&clients, &long).await?;
+        let long_key = format!("hour-{number}");
+        put(&clients[leader], &long_key, Duration::from_secs(3_600)).await?;
+        fleet.set_clock(skewed, *step)?;
+        let lifetime = measure_lifetime(&clients, &format!("short-{number}")).await?;
+        let label = format!("{running} of {members} members, {role:?} clock stepped by {step} ms: lifetime of a record of {SHORT_TTL:?}");
+        time_limit::check(&label, lifetime, MAX_LIFETIME);
+        assert_present(&clients, &long_key).await?;
         if running == 3 && number == 0 {
             let started = Instant::now();
-            fleet.another_leads(leader, TRANSFER_TIMEOUT).await?;
+            fleet.wait_for_new_leader(leader, TRANSFER_TIMEOUT).await?;
             time_limit::check("leadership transfer after a clock step", started.elapsed(), TRANSFER_LIMIT);
-            present(&clients, &long).await?;
+            assert_present(&clients, &long_key).await?;
         }
-        fleet.set_clock(wrong, 0)?;
-        load.more(50).await?;
-        present(&clients, &long).await?;
-        put(&clients[wrong], &long, Duration::ZERO).await?;
+        fleet.set_clock(skewed, 0)?;
+        load.wait_for(50).await?;
+        assert_present(&clients, &long_key).await?;
+        put(&clients[skewed], &long_key, Duration::ZERO).await?;
     }
     load.stop().await?;
-    (0..running).try_for_each(|number| fleet.member(number).runs())?;
+    (0..running).try_for_each(|number| fleet.member(number).ensure_running())?;
     (running..members).try_for_each(|number| fleet.start_member(number))?;
-    let what = format!("{running} of {members} members whose clocks were stepped");
-    verdict::judge(fleet, "clocks", &recorder, &what).await;
+    let label = format!("{running} of {members} members whose clocks were stepped");
+    harness::verify(fleet, "clocks", &recorder, &label).await;
     Ok(())
 }
 
@@ -121,7 +122,7 @@ async fn put(client: &Client, key: &str, ttl: Duration) -> Result<()> {
 }
 
 /// Every member has the record, whether it asks the others or not.
-async fn present(clients: &[Client], key: &str) -> Result<()> {
+async fn assert_present(clients: &[Client], key: &str) -> Result<()> {
     for (number, client) in clients.iter().enumerate() {
         for consistency in [Consistency::Linearizable, Consistency::Any] {
             let options = GetOptions {
@@ -135,24 +136,24 @@ async fn present(clients: &[Client], key: &str) -> Result<()> {
     Ok(())
 }
 
-/// Puts a record that is to live for [`SHORT`], and says for how long some member had it.
-async fn short_lived(clients: &[Client], key: &str) -> Result<Duration> {
-    let asked = Instant::now();
-    put(&clients[0], key, SHORT).await?;
+/// Puts a record that is to live for [`SHORT_TTL`], and says for how long some member had it.
+async fn measure_lifetime(clients: &[Client], key: &str) -> Result<Duration> {
+    let sent = Instant::now();
+    put(&clients[0], key, SHORT_TTL).await?;
     let acknowledged = Instant::now();
     loop {
         // When the question was asked, it was there; when the answer has come, it is gone.
-        let mut gone = 0;
+        let mut expired = 0;
         let before = acknowledged.elapsed();
         for client in clients {
-            gone += usize::from(client.get(key).await?.is_none());
+            expired += usize::from(client.get(key).await?.is_none());
         }
-        let lived = asked.elapsed();
-        ensure!(gone == 0 || lived >= EARLIEST, "{key} was gone after {lived:?}");
-        if gone == clients.len() {
-            return Ok(lived);
+        let lifetime = sent.elapsed();
+        ensure!(expired == 0 || lifetime >= MIN_LIFETIME, "{key} was gone after {lifetime:?}");
+        if expired == clients.len() {
+            return Ok(lifetime);
         }
-        ensure!(before < LATEST, "{key} is still there after {before:?}");
+        ensure!(before < MAX_LIFETIME, "{key} is still there after {before:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

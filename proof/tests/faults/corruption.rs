@@ -13,74 +13,75 @@ use anyhow::{Result, bail};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
     damage::Damage,
-    dice::{self, Dice},
-    fleet::{Consistency, Disks, Fleet, Shape},
-    history::{Keys, Load, Mix, Plan, Recorder},
-    time_limit, verdict,
+    fleet::{Consistency, Disks, Fleet, FleetSpec},
+    harness,
+    history::{KeyMode, Load, OpMix, Recorder, Workload},
+    rng::{self, SeededRng},
+    time_limit,
 };
 
-use crate::ledger::Ledger;
+use crate::acked_writes::AckedWrites;
 
 /// How long a member may take to find out that it cannot go on, or a quorum to form.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What came of a damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Fate {
+enum DamageOutcome {
     /// The member did not take part, and was replaced by a new one without a person.
     Replaced,
     /// It did not even start: a person puts it right.
-    Ended,
+    Exited,
     /// It took part, and had everything.
     Harmless,
     /// It took part with an intact log, and met a damaged row of its state when it read it.
-    MetLater,
+    DetectedLater,
 }
 
 /// covers row 111
 #[test]
-fn a_damaged_member_does_not_take_part_or_has_everything() {
-    let rounds = dice::count("KVFLEET_CORRUPTIONS", 5);
-    let shape = Shape {
+fn damaged_member_is_excluded_or_has_all_data() {
+    let rounds = rng::env_count("KVFLEET_CORRUPTIONS", 5);
+    let spec = FleetSpec {
         arguments: vec!["--self-replace=true".to_owned()],
-        ..Shape::three(Disks::Shared)
+        ..FleetSpec::three(Disks::Shared)
     };
-    verdict::on_fleet(shape, async |fleet| {
-        let mut ledger = Ledger::default();
-        let mut fates: BTreeMap<String, BTreeMap<Fate, u32>> = BTreeMap::new();
-        for seed in dice::rounds("damage", rounds) {
-            let (kind, fate) = one(fleet, seed, &mut ledger).await?;
-            *fates.entry(kind).or_default().entry(fate).or_default() += 1;
+    harness::on_fleet(spec, async |fleet| {
+        let mut acked = AckedWrites::default();
+        let mut outcomes: BTreeMap<String, BTreeMap<DamageOutcome, u32>> = BTreeMap::new();
+        for seed in rng::rounds("damage", rounds) {
+            let (kind, outcome) = run_round(fleet, seed, &mut acked).await?;
+            *outcomes.entry(kind).or_default().entry(outcome).or_default() += 1;
         }
-        ledger.audit(fleet, "damage-").await?;
-        println!("{rounds} damaged files, {} acknowledged writes, none lost", ledger.size());
-        for (kind, fates) in fates {
-            println!("  {kind}: {fates:?}");
+        acked.verify(fleet, "damage-").await?;
+        println!("{rounds} damaged files, {} acknowledged writes, none lost", acked.count());
+        for (kind, outcomes) in outcomes {
+            println!("  {kind}: {outcomes:?}");
         }
         Ok(())
     });
 }
 
-async fn one(fleet: &mut Fleet, seed: u64, ledger: &mut Ledger) -> Result<(String, Fate)> {
-    let mut dice = Dice::new(seed);
-    let victim = dice.index(3);
-    let away = (victim + 1 + dice.index(2)) % 3;
-    let other = 3 - victim - away;
+async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Result<(String, DamageOutcome)> {
+    let mut rng = SeededRng::new(seed);
+    let victim = rng.index(3);
+    let lagging = (victim + 1 + rng.index(2)) % 3;
+    let other = 3 - victim - lagging;
 
-    fleet.member(away).kill()?;
+    fleet.member(lagging).kill()?;
     let recorder = Recorder::default();
     let prefix = format!("damage-{seed}");
-    let plan = Plan {
+    let workload = Workload {
         members: &[victim, other],
-        mix: Mix::WRITES,
-        keys: Keys::Once,
+        mix: OpMix::WRITES,
+        keys: KeyMode::Unique,
         timeout: Duration::from_secs(3),
-        ..Plan::mixed(&prefix)
+        ..Workload::mixed(&prefix)
     };
-    let mut load = Load::start(fleet, &plan, &dice.fork(0), &recorder)?;
-    load.more(50 + dice.below(150)).await?;
+    let mut load = Load::start(fleet, &workload, &rng.fork(0), &recorder)?;
+    load.wait_for(50 + rng.below(150)).await?;
     // Some are killed in the middle of a write, some leave in good order.
-    if dice.percent(50) {
+    if rng.percent(50) {
         fleet.member(victim).kill()?;
         fleet.member(other).kill()?;
         load.stop().await?;
@@ -89,87 +90,87 @@ async fn one(fleet: &mut Fleet, seed: u64, ledger: &mut Ledger) -> Result<(Strin
         fleet.member(victim).terminate()?;
         fleet.member(other).kill()?;
     }
-    ledger.enter(&recorder);
+    acked.extend_from(&recorder);
 
-    let damage = Damage::strike(&fleet.member(victim).data, &mut dice)?;
-    let said = fleet.member(victim).said().len();
+    let damage = Damage::inject(&fleet.member(victim).data, &mut rng)?;
+    let log = fleet.member(victim).read_log().len();
     fleet.start_member(victim)?;
-    fleet.start_member(away)?;
-    let mut fate = fate(fleet, victim, ledger, &prefix).await?;
-    println!("  {} of member {victim}: {fate:?}", damage.description);
-    let begun = Instant::now();
+    fleet.start_member(lagging)?;
+    let mut outcome = wait_for_outcome(fleet, victim, acked, &prefix).await?;
+    println!("  {} of member {victim}: {outcome:?}", damage.description);
+    let started = Instant::now();
     fleet.start_member(other)?;
-    if matches!(fate, Fate::Replaced | Fate::Ended) {
+    if matches!(outcome, DamageOutcome::Replaced | DamageOutcome::Exited) {
         // The two others must be enough, whatever becomes of it.
-        fleet.ready(away).await?;
-        fleet.ready(other).await?;
-        ledger.audit_through(fleet, &[away, other], &prefix).await?;
+        fleet.wait_ready(lagging).await?;
+        fleet.wait_ready(other).await?;
+        acked.verify_through(fleet, &[lagging, other], &prefix).await?;
     }
-    if fate == Fate::Ended {
-        let _ = fleet.member(victim).take()?.wait()?;
+    if outcome == DamageOutcome::Exited {
+        let _ = fleet.member(victim).take_process()?.wait()?;
         damage.undo()?;
         fleet.start_member(victim)?;
     }
-    let what = format!("damage {seed}");
-    if let Err(error) = agree(fleet, victim, &prefix).await {
+    let label = format!("damage {seed}");
+    if let Err(error) = converge(fleet, victim, &prefix).await {
         // A row of its state machine may be met only when it is read. The log is what it votes with, and that is not read by halves.
-        let ended = fleet.member(victim).process()?.ended()?.is_some();
-        if !(ended && damage.kind.starts_with("sm/") && fate == Fate::Harmless) {
-            return Err(error.context(format!("{what}: {}", damage.description)));
+        let exited = fleet.member(victim).process()?.try_wait()?.is_some();
+        if !(exited && damage.kind.starts_with("sm/") && outcome == DamageOutcome::Harmless) {
+            return Err(error.context(format!("{label}: {}", damage.description)));
         }
-        fate = Fate::MetLater;
+        outcome = DamageOutcome::DetectedLater;
         fleet.member(victim).kill()?;
         fleet.start_member(victim)?;
-        agree(fleet, victim, &prefix).await?;
+        converge(fleet, victim, &prefix).await?;
     }
-    if fate != Fate::Harmless {
-        println!("  all three agree again after {:.1?}", begun.elapsed());
+    if outcome != DamageOutcome::Harmless {
+        println!("  all three agree again after {:.1?}", started.elapsed());
     }
-    let said = fleet.member(victim).said().split_off(said);
-    anyhow::ensure!(!said.contains("panicked at"), "{what}: {}: the member panicked", damage.description);
-    verdict::judge(fleet, &prefix, &recorder, &what).await;
-    Ok((damage.kind, fate))
+    let log = fleet.member(victim).read_log().split_off(log);
+    anyhow::ensure!(!log.contains("panicked at"), "{label}: {}: the member panicked", damage.description);
+    harness::verify(fleet, &prefix, &recorder, &label).await;
+    Ok((damage.kind, outcome))
 }
 
-async fn agree(fleet: &mut Fleet, victim: usize, prefix: &str) -> Result<()> {
-    fleet.all_ready().await?;
+async fn converge(fleet: &mut Fleet, victim: usize, prefix: &str) -> Result<()> {
+    fleet.wait_all_ready().await?;
     let started = Instant::now();
     // The victim may exit on a damaged row. That ends the wait at once.
     while let Err(error) = fleet.converge(prefix, Duration::ZERO).await {
-        fleet.member(victim).runs()?;
-        if started.elapsed() > verdict::CONVERGENCE_TIMEOUT {
+        fleet.member(victim).ensure_running()?;
+        if started.elapsed() > harness::CONVERGENCE_TIMEOUT {
             return Err(error);
         }
-        tokio::time::sleep(wait::PAUSE).await;
+        tokio::time::sleep(wait::POLL_INTERVAL).await;
     }
-    time_limit::check("convergence", started.elapsed(), verdict::CONVERGENCE_LIMIT);
-    fleet.ready(victim).await.map(drop)
+    time_limit::check("convergence", started.elapsed(), harness::CONVERGENCE_LIMIT);
+    fleet.wait_ready(victim).await.map(drop)
 }
 
 /// Awaits what the victim does; the member that was away is its only company.
-async fn fate(fleet: &mut Fleet, victim: usize, ledger: &Ledger, prefix: &str) -> Result<Fate> {
-    let begun = Instant::now();
+async fn wait_for_outcome(fleet: &mut Fleet, victim: usize, acked: &AckedWrites, prefix: &str) -> Result<DamageOutcome> {
+    let started = Instant::now();
     loop {
-        if let Some(status) = fleet.member(victim).process()?.ended()? {
+        if let Some(status) = fleet.member(victim).process()?.try_wait()? {
             anyhow::ensure!(!status.success(), "the damaged member ended with success");
-            return Ok(Fate::Ended);
+            return Ok(DamageOutcome::Exited);
         }
-        let standing = fleet.standing(victim).await.unwrap_or_default();
-        if standing.quarantined {
-            return Ok(Fate::Replaced);
+        let metrics = fleet.metrics(victim).await.unwrap_or_default();
+        if metrics.quarantined {
+            return Ok(DamageOutcome::Replaced);
         }
-        if standing.ready {
+        if metrics.ready {
             // The two are a quorum, so everything must be here. The member may still end on a row that it cannot read.
             match fleet.values(victim, prefix, Consistency::Linearizable).await {
                 Ok(found) => {
-                    ledger.compare(&found, prefix, victim)?;
-                    return Ok(Fate::Harmless);
+                    acked.compare(&found, prefix, victim)?;
+                    return Ok(DamageOutcome::Harmless);
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         }
-        if begun.elapsed() > PATIENCE {
-            bail!("the damaged member {victim} neither serves nor refuses within {PATIENCE:?}");
+        if started.elapsed() > TIMEOUT {
+            bail!("the damaged member {victim} neither serves nor refuses within {TIMEOUT:?}");
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

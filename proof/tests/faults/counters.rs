@@ -11,153 +11,160 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
-use kvfleet_client::data::{BatchAnswer, Client, Operation};
+use kvfleet_client::data::{BatchResponse, Client, Operation};
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Fleet, Shape},
+    fleet::{Disks, Fleet, FleetSpec},
+    harness,
     nemesis::Fault,
-    verdict,
+    rng::{self, SeededRng},
 };
 
 const CLIENTS: usize = 12;
 /// Those that send each addition until it is answered.
-const PATIENT: usize = 4;
+const RETRYING_CLIENTS: usize = 4;
 const FAULTS: usize = 10;
 /// Sums that are acknowledged between two faults.
-const BETWEEN: usize = 200;
+const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// An acknowledged addition of one.
-struct Sum {
+struct Increment {
     value: u64,
-    called: Instant,
-    answered: Instant,
+    invoked: Instant,
+    completed: Instant,
 }
 
 #[derive(Default)]
-struct Counted {
-    sums: Vec<Sum>,
+struct ClientLog {
+    increments: Vec<Increment>,
     /// Additions that may or may not have counted.
-    in_doubt: u64,
+    unknown: u64,
 }
 
 /// covers rows 15, 87, 92
 #[test]
-fn every_addition_counts_once_and_every_batch_is_whole() {
-    let seed = dice::seed();
+fn increments_apply_once_and_batches_are_atomic() {
+    let seed = rng::seed();
     println!("counters: KVFLEET_SEED={seed}");
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
-        let mut dice = Dice::new(seed);
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+        let mut rng = SeededRng::new(seed);
         let stop = Arc::new(AtomicBool::new(false));
-        let (acknowledged, mut news) = tokio::sync::mpsc::unbounded_channel();
+        let (acknowledged, mut acks) = tokio::sync::mpsc::unbounded_channel();
         let mut clients = Vec::new();
         for number in 0..CLIENTS {
             let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            clients.push(tokio::spawn(count(client, Arc::clone(&stop), acknowledged.clone())));
+            clients.push(tokio::spawn(increment_both(client, Arc::clone(&stop), acknowledged.clone())));
         }
         drop(acknowledged);
-        let mut patient = Vec::new();
-        for number in 0..PATIENT {
+        let mut retrying = Vec::new();
+        for number in 0..RETRYING_CLIENTS {
             let members: Result<Vec<_>> = (0..fleet.size()).map(|member| fleet.client(member, TIMEOUT)).collect();
-            patient.push(tokio::spawn(add_until_answered(members?, number, Arc::clone(&stop))));
+            retrying.push(tokio::spawn(increment_with_retries(members?, number, Arc::clone(&stop))));
         }
         for _ in 0..FAULTS {
-            for _ in 0..BETWEEN {
-                let sum = tokio::time::timeout(Duration::from_secs(60), news.recv()).await;
-                sum.context("no addition was acknowledged for a minute")?
+            for _ in 0..ACKS_PER_FAULT {
+                let value = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
+                value
+                    .context("no addition was acknowledged for a minute")?
                     .context("all clients have ended")?;
             }
-            Fault::draw(&mut dice).strike(fleet, &mut dice).await?;
+            Fault::random(&mut rng).inject(fleet, &mut rng).await?;
         }
         stop.store(true, Ordering::Relaxed);
-        let mut all = Counted::default();
+        let mut all = ClientLog::default();
         for client in clients {
-            let Counted { sums, in_doubt } = client.await??;
-            all.sums.extend(sums);
-            all.in_doubt += in_doubt;
+            let ClientLog { increments, unknown } = client.await??;
+            all.increments.extend(increments);
+            all.unknown += unknown;
         }
-        fleet.all_ready().await?;
-        let mut sums = Vec::new();
-        for client in patient {
-            sums.extend(client.await??);
+        fleet.wait_all_ready().await?;
+        let mut increments = Vec::new();
+        for client in retrying {
+            increments.extend(client.await??);
         }
-        sums.sort_unstable();
-        let (known, tries) = (i64::try_from(sums.len())?, sums.iter().map(|(_, tries)| tries).sum::<u64>());
+        increments.sort_unstable();
+        let (total, tries) = (
+            i64::try_from(increments.len())?,
+            increments.iter().map(|(_, tries)| tries).sum::<u64>(),
+        );
         ensure!(
-            sums.iter().map(|(sum, _)| *sum).eq(1..=known),
-            "{known} additions with a key were not told one number each from 1 on: {sums:?}"
+            increments.iter().map(|(value, _)| *value).eq(1..=total),
+            "{total} additions with a key were not told one number each from 1 on: {increments:?}"
         );
         for member in 0..fleet.size() {
             let found = read(fleet, member, "once").await?;
             ensure!(
-                i64::try_from(found)? == known,
-                "member {member} has counted {found} of {known} additions with a key"
+                i64::try_from(found)? == total,
+                "member {member} has counted {found} of {total} additions with a key"
             );
         }
-        println!("{known} additions with a key, sent {tries} times");
-        let last = judge(&mut all)?;
+        println!("{total} additions with a key, sent {tries} times");
+        let last = verify(&mut all)?;
         for member in 0..fleet.size() {
             let found = (read(fleet, member, "left").await?, read(fleet, member, "right").await?);
             ensure!(found.0 == found.1, "member {member} has half of a batch: {found:?}");
-            let known = all.sums.len() as u64;
+            let total = all.increments.len() as u64;
             ensure!(
-                found.0 >= last && (known..=known + all.in_doubt).contains(&found.0),
-                "member {member} has counted {}, and {known} additions were acknowledged, {} are in doubt",
+                found.0 >= last && (total..=total + all.unknown).contains(&found.0),
+                "member {member} has counted {}, and {total} additions were acknowledged, {} are in doubt",
                 found.0,
-                all.in_doubt
+                all.unknown
             );
         }
-        println!("{} additions, {} in doubt, {FAULTS} faults", all.sums.len(), all.in_doubt);
+        println!("{} additions, {} in doubt, {FAULTS} faults", all.increments.len(), all.unknown);
         Ok(())
     });
 }
 
 /// Adds one to both counters, again and again.
-async fn count(client: Client, stop: Arc<AtomicBool>, acknowledged: tokio::sync::mpsc::UnboundedSender<()>) -> Result<Counted> {
-    let mut counted = Counted::default();
+async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tokio::sync::mpsc::UnboundedSender<()>) -> Result<ClientLog> {
+    let mut log = ClientLog::default();
     while !stop.load(Ordering::Relaxed) {
-        let called = Instant::now();
+        let invoked = Instant::now();
         match client.batch(&[Operation::add("left", 1), Operation::add("right", 1)]).await {
-            Ok(answer) => {
-                let value = value(&answer)?;
-                let answered = Instant::now();
-                counted.sums.push(Sum { value, called, answered });
+            Ok(response) => {
+                let value = batch_value(&response)?;
+                let completed = Instant::now();
+                log.increments.push(Increment { value, invoked, completed });
                 let _ = acknowledged.send(());
             }
             Err(error) => {
-                counted.in_doubt += u64::from(error.outcome() != Outcome::NotApplied);
+                log.unknown += u64::from(error.outcome() != Outcome::NotApplied);
                 // A refused connection must not become a busy loop.
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }
     }
-    Ok(counted)
+    Ok(log)
 }
 
 /// Adds one to a counter, again and again, each time until a member has answered; and tells the sums, and how often each was sent.
-async fn add_until_answered(members: Vec<Client>, number: usize, stop: Arc<AtomicBool>) -> Result<Vec<(i64, u64)>> {
-    let mut sums = Vec::new();
+async fn increment_with_retries(members: Vec<Client>, number: usize, stop: Arc<AtomicBool>) -> Result<Vec<(i64, u64)>> {
+    let mut increments = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        let key = format!("{number}/{}", sums.len());
+        let key = format!("{number}/{}", increments.len());
         let mut tries = 0;
-        let sum = loop {
+        let value = loop {
             // Another member each time: the first one may have done it, or may do it yet.
             let member = members.get((number + tries) % members.len()).context("a member")?;
             tries += 1;
-            match member.once(&key).add("once", 1).await {
-                Ok(counted) => break counted.value,
+            match member.with_idempotency_key(&key).add("once", 1).await {
+                Ok(counter) => break counter.value,
                 Err(error) if error.is_retryable() => tokio::time::sleep(Duration::from_millis(20)).await,
                 Err(error) => return Err(error.into()),
             }
         };
-        sums.push((sum, tries as u64));
+        increments.push((value, tries as u64));
     }
-    Ok(sums)
+    Ok(increments)
 }
 
 /// What both counters had after a batch.
-fn value(answer: &BatchAnswer) -> Result<u64> {
-    let values = answer.results.iter().map(|done| done.value.as_deref().unwrap_or_default().parse());
+fn batch_value(response: &BatchResponse) -> Result<u64> {
+    let values = response
+        .results
+        .iter()
+        .map(|result| result.value.as_deref().unwrap_or_default().parse());
     let values = values.collect::<Result<Vec<u64>, _>>()?;
     match values.as_slice() {
         [left, right] if left == right => Ok(*left),
@@ -166,9 +173,9 @@ fn value(answer: &BatchAnswer) -> Result<u64> {
 }
 
 /// No sum is told twice, and none that was asked for after another was answered is below it. Answers the highest.
-fn judge(counted: &mut Counted) -> Result<u64> {
-    counted.sums.sort_unstable_by_key(|sum| sum.value);
-    for pair in counted.sums.windows(2) {
+fn verify(log: &mut ClientLog) -> Result<u64> {
+    log.increments.sort_unstable_by_key(|increment| increment.value);
+    for pair in log.increments.windows(2) {
         ensure!(
             pair[0].value < pair[1].value,
             "two additions were told that they made {}",
@@ -176,14 +183,14 @@ fn judge(counted: &mut Counted) -> Result<u64> {
         );
     }
     let mut latest = None;
-    for Sum { value, called, answered } in &counted.sums {
+    for Increment { value, invoked, completed } in &log.increments {
         ensure!(
-            latest.is_none_or(|latest| *answered >= latest),
+            latest.is_none_or(|latest| *completed >= latest),
             "the addition to {value} came before it was asked for"
         );
-        latest = latest.max(Some(*called));
+        latest = latest.max(Some(*invoked));
     }
-    Ok(counted.sums.last().context("nothing was counted")?.value)
+    Ok(log.increments.last().context("nothing was counted")?.value)
 }
 
 async fn read(fleet: &Fleet, member: usize, key: &str) -> Result<u64> {

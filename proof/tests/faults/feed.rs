@@ -14,31 +14,31 @@ use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Change, Changes, ChangesOptions, Client, Error, PutOptions};
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Shape},
+    fleet::{Disks, FleetSpec},
+    harness,
     nemesis::Fault,
-    verdict,
+    rng::{self, SeededRng},
 };
 
 const WRITERS: usize = 6;
 const FAULTS: usize = 12;
 /// Writes that are acknowledged between two faults.
-const BETWEEN: usize = 200;
+const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long one member may have no news before another one is asked.
-const QUIET: Duration = Duration::from_millis(700);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
 /// Changes that are taken from one member before another one is asked.
-const TAKEN: usize = 150;
+const CHANGES_PER_MEMBER: usize = 150;
 
 /// covers row 101
 #[test]
 fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
-    let seed = dice::seed();
+    let seed = rng::seed();
     println!("feed: KVFLEET_SEED={seed}");
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
-        let mut dice = Dice::new(seed);
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+        let mut rng = SeededRng::new(seed);
         let stop = Arc::new(AtomicBool::new(false));
-        let (acknowledged, mut news) = tokio::sync::mpsc::unbounded_channel();
+        let (acknowledged, mut acks) = tokio::sync::mpsc::unbounded_channel();
         let mut writers = Vec::new();
         for number in 0..WRITERS {
             let client = fleet.client(number % fleet.size(), TIMEOUT)?;
@@ -51,8 +51,8 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
         let (last, until) = tokio::sync::watch::channel(None);
         let following = tokio::spawn(follow(members, until));
         for round in 0..FAULTS {
-            for _ in 0..BETWEEN {
-                let write = tokio::time::timeout(Duration::from_secs(60), news.recv()).await;
+            for _ in 0..ACKS_PER_FAULT {
+                let write = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
                 write
                     .context("no write was acknowledged for a minute")?
                     .context("all writers have ended")?;
@@ -61,30 +61,30 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
             let fault = if round % 3 == 0 {
                 Fault::KillLeader
             } else {
-                Fault::draw(&mut dice)
+                Fault::random(&mut rng)
             };
-            fault.strike(fleet, &mut dice).await?;
+            fault.inject(fleet, &mut rng).await?;
         }
         stop.store(true, Ordering::Relaxed);
         let mut written = BTreeMap::new();
         for writer in writers {
             written.extend(writer.await??);
         }
-        fleet.all_ready().await?;
+        fleet.wait_all_ready().await?;
         last.send_replace(written.values().max().copied());
-        let seen = tokio::time::timeout(Duration::from_secs(60), following).await;
-        let seen = seen.context("the feed does not reach the last write")???;
-        judge(&written, &seen)?;
-        println!("{} acknowledged writes, {} changes, {FAULTS} faults", written.len(), seen.len());
+        let received = tokio::time::timeout(Duration::from_secs(60), following).await;
+        let received = received.context("the feed does not reach the last write")???;
+        verify(&written, &received)?;
+        println!("{} acknowledged writes, {} changes, {FAULTS} faults", written.len(), received.len());
         Ok(())
     });
 }
 
 /// A member that was replaced has no changes from before: it gets them from the others.
 #[test]
-fn a_member_whose_history_is_gone_serves_that_of_the_others() {
+fn member_without_history_serves_changes_from_its_peers() {
     const WRITES: usize = 300;
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
         let writer = fleet.client(0, TIMEOUT)?;
         let mut written = BTreeMap::new();
         for count in 0..WRITES {
@@ -95,17 +95,17 @@ fn a_member_whose_history_is_gone_serves_that_of_the_others() {
         fleet.member(2).terminate()?;
         std::fs::remove_dir_all(fleet.member(2).data.join("history"))?;
         fleet.start_member(2)?;
-        fleet.all_ready().await?;
+        fleet.wait_all_ready().await?;
         let mut changes = fleet.client(2, TIMEOUT)?.changes(ChangesOptions {
             since: Some(0),
             ..ChangesOptions::default()
         });
-        let mut seen = Vec::new();
-        while seen.len() < WRITES {
+        let mut received = Vec::new();
+        while received.len() < WRITES {
             let change = tokio::time::timeout(Duration::from_secs(30), changes.next()).await;
-            seen.push(change.context("the feed stands still")??);
+            received.push(change.context("the feed stands still")??);
         }
-        judge(&written, &seen)
+        verify(&written, &received)
     });
 }
 
@@ -136,7 +136,7 @@ async fn write(
 
 /// Follows the changes from the first one on, at one member after the other, until it has come to the last revision.
 async fn follow(members: Vec<Client>, mut until: tokio::sync::watch::Receiver<Option<u64>>) -> Result<Vec<Change>> {
-    let mut seen = Vec::new();
+    let mut received = Vec::new();
     let mut since = Some(0);
     for member in (0..members.len()).cycle() {
         let client = members.get(member).context("a member")?;
@@ -144,21 +144,21 @@ async fn follow(members: Vec<Client>, mut until: tokio::sync::watch::Receiver<Op
             since,
             ..ChangesOptions::default()
         });
-        take(&mut changes, &mut seen).await?;
+        receive(&mut changes, &mut received).await?;
         since = changes.revision();
         let last = *until.borrow_and_update();
         if last.is_some_and(|last| since >= Some(last)) {
             break;
         }
     }
-    Ok(seen)
+    Ok(received)
 }
 
 /// Takes changes as long as they come, up to a limit.
-async fn take(changes: &mut Changes, seen: &mut Vec<Change>) -> Result<()> {
-    for _ in 0..TAKEN {
-        match tokio::time::timeout(QUIET, changes.next()).await {
-            Ok(Ok(change)) => seen.push(change),
+async fn receive(changes: &mut Changes, received: &mut Vec<Change>) -> Result<()> {
+    for _ in 0..CHANGES_PER_MEMBER {
+        match tokio::time::timeout(IDLE_TIMEOUT, changes.next()).await {
+            Ok(Ok(change)) => received.push(change),
             // A member that has just come, or come back from far behind, does not have what was before.
             Ok(Err(Error::Refused(problem))) if problem.code == Code::RevisionCompacted => break,
             Ok(Err(error)) => bail!("the feed ended: {error}"),
@@ -168,8 +168,8 @@ async fn take(changes: &mut Changes, seen: &mut Vec<Change>) -> Result<()> {
     Ok(())
 }
 
-fn judge(written: &BTreeMap<String, u64>, seen: &[Change]) -> Result<()> {
-    for pair in seen.windows(2) {
+fn verify(written: &BTreeMap<String, u64>, received: &[Change]) -> Result<()> {
+    for pair in received.windows(2) {
         let [before, after] = pair else { continue };
         ensure!(
             before.revision < after.revision,
@@ -177,7 +177,7 @@ fn judge(written: &BTreeMap<String, u64>, seen: &[Change]) -> Result<()> {
         );
     }
     let mut found = BTreeMap::new();
-    for change in seen {
+    for change in received {
         let item = change.item.as_ref().context("a put has its record")?;
         ensure!(item.value.as_deref() == Some(change.key.as_bytes()), "another value: {change:?}");
         ensure!(

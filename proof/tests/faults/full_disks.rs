@@ -10,24 +10,25 @@ use kvfleet_api::{Code, error::Outcome};
 use kvfleet_client::data::{Client, Error, PutOptions};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Fleet, Member, Shape},
-    time_limit, verdict,
+    fleet::{Disks, Fleet, FleetSpec, Member},
+    harness,
+    rng::{self, SeededRng},
+    time_limit,
 };
 
 /// For what takes a second on a quiet machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// For one request.
-const REQUEST: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Below the reserve that the members choose for disks of this size, and more than they need to go on.
-const SHORT: u64 = 150 << 20;
+const LOW_FREE_BYTES: u64 = 150 << 20;
 
 fn clients(fleet: &Fleet) -> Result<Vec<Client>> {
-    (0..fleet.size()).map(|number| fleet.client(number, REQUEST)).collect()
+    (0..fleet.size()).map(|number| fleet.client(number, REQUEST_TIMEOUT)).collect()
 }
 
-fn make_room(fleet: &Fleet) -> Result<()> {
-    fleet.members.iter().try_for_each(|member| member.disk()?.make_room())
+fn remove_fillers(fleet: &Fleet) -> Result<()> {
+    fleet.members.iter().try_for_each(|member| member.disk()?.remove_filler())
 }
 
 async fn put(client: &Client, key: &str, value: &[u8]) -> Result<(), Error> {
@@ -39,18 +40,18 @@ fn is_full(outcome: &Result<(), Error>) -> bool {
 }
 
 /// Puts until the outcome is as wanted; says how long that took.
-async fn put_until(client: &Client, key: &str, wanted: impl Fn(&Result<(), Error>) -> bool) -> Result<Duration> {
-    let begun = Instant::now();
-    wait::until(PATIENCE, async || {
+async fn put_until(client: &Client, key: &str, accept: impl Fn(&Result<(), Error>) -> bool) -> Result<Duration> {
+    let started = Instant::now();
+    wait::until(TIMEOUT, async || {
         let outcome = put(client, key, b"v").await;
-        ensure!(wanted(&outcome), "{key}: {outcome:?}");
-        Ok(begun.elapsed())
+        ensure!(accept(&outcome), "{key}: {outcome:?}");
+        Ok(started.elapsed())
     })
     .await
 }
 
 /// Every record as it was acknowledged, read through every member.
-async fn holds(clients: &[Client], written: &BTreeMap<String, Vec<u8>>) -> Result<()> {
+async fn assert_readable(clients: &[Client], written: &BTreeMap<String, Vec<u8>>) -> Result<()> {
     for (number, client) in clients.iter().enumerate() {
         for (key, value) in written {
             let found = client.get(key).await.with_context(|| format!("{key} through member {number}"))?;
@@ -62,8 +63,8 @@ async fn holds(clients: &[Client], written: &BTreeMap<String, Vec<u8>>) -> Resul
 }
 
 #[test]
-fn below_the_reserve_growth_is_refused_and_comes_back_by_itself() {
-    verdict::on_fleet(Shape::three(Disks::Volumes), async |fleet| {
+fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
+    harness::on_fleet(FleetSpec::three(Disks::Volumes), async |fleet| {
         let clients = clients(fleet)?;
         let mut written = BTreeMap::new();
         for number in 0..60_usize {
@@ -74,53 +75,53 @@ fn below_the_reserve_growth_is_refused_and_comes_back_by_itself() {
         let leader = fleet.leader().await?;
 
         // The leader alone: another one leads, and no one is refused anything.
-        fleet.member(leader).disk()?.fill(SHORT)?;
-        let begun = Instant::now();
-        fleet.another_leads(leader, PATIENCE).await?;
-        println!("a leader alone short of room: another led after {:.2?}", begun.elapsed());
+        fleet.member(leader).disk()?.fill(LOW_FREE_BYTES)?;
+        let started = Instant::now();
+        fleet.wait_for_new_leader(leader, TIMEOUT).await?;
+        println!("a leader alone short of room: another led after {:.2?}", started.elapsed());
         put_until(&clients[leader], "through-the-short-one", Result::is_ok).await?;
         written.insert("through-the-short-one".to_owned(), b"v".to_vec());
 
         for number in (0..3).filter(|number| *number != leader) {
-            fleet.member(number).disk()?.fill(SHORT)?;
+            fleet.member(number).disk()?.fill(LOW_FREE_BYTES)?;
         }
         for (number, client) in clients.iter().enumerate() {
             let took = put_until(client, "refused", is_full).await?;
             println!("507 through member {number} after {took:.2?}");
         }
         for (number, client) in clients.iter().enumerate() {
-            let refused = put(client, "refused", b"v").await;
-            ensure!(is_full(&refused), "through {number}: {refused:?}");
-            let says_so = |error: Error| error.outcome() == Outcome::NotApplied && error.is_retryable();
-            ensure!(refused.is_err_and(says_so), "it was not applied, and may be tried again");
+            let rejected = put(client, "refused", b"v").await;
+            ensure!(is_full(&rejected), "through {number}: {rejected:?}");
+            let is_safe_to_retry = |error: Error| error.outcome() == Outcome::NotApplied && error.is_retryable();
+            ensure!(rejected.is_err_and(is_safe_to_retry), "it was not applied, and may be tried again");
             ensure!(client.get("before-7").await?.is_some(), "reads go on");
             let key = format!("before-{number}");
             ensure!(client.delete(&key).await?, "deletions go on");
             written.remove(&key);
         }
-        holds(&clients, &written).await?;
+        assert_readable(&clients, &written).await?;
 
-        make_room(fleet)?;
+        remove_fillers(fleet)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
         time_limit::check("first write after space was freed", took, Duration::from_secs(5));
         written.insert("after".to_owned(), b"v".to_vec());
-        holds(&clients, &written).await?;
-        verdict::converge(fleet, "", verdict::CONVERGENCE_LIMIT).await?;
-        fleet.all_run()
+        assert_readable(&clients, &written).await?;
+        harness::converge(fleet, "", harness::CONVERGENCE_LIMIT).await?;
+        fleet.ensure_all_running()
     });
 }
 
 /// Without a reserve the log and the state machine meet the end of the disk themselves.
 #[test]
-fn a_disk_that_is_full_to_the_last_byte_loses_nothing_acknowledged() {
-    let seed = dice::seed();
+fn completely_full_disk_loses_no_acknowledged_write() {
+    let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
-    let shape = Shape {
+    let spec = FleetSpec {
         arguments: vec!["--disk-reserve=0".to_owned()],
-        ..Shape::three(Disks::Volumes)
+        ..FleetSpec::three(Disks::Volumes)
     };
-    verdict::on_fleet(shape, async |fleet| {
-        let mut dice = Dice::new(seed);
+    harness::on_fleet(spec, async |fleet| {
+        let mut rng = SeededRng::new(seed);
         let clients = clients(fleet)?;
         fleet.members.iter().try_for_each(|member| member.disk()?.fill(40 << 20))?;
         // Values that no compression makes smaller, until nothing has been acknowledged for a while.
@@ -128,7 +129,7 @@ fn a_disk_that_is_full_to_the_last_byte_loses_nothing_acknowledged() {
         let mut last = Instant::now();
         for number in 0.. {
             let key = format!("k{number}");
-            let value: Vec<u8> = dice.noise(64 << 10);
+            let value: Vec<u8> = rng.bytes(64 << 10);
             let outcome = put(&clients[number % 3], &key, &value).await;
             if outcome.is_ok() {
                 written.insert(key, value);
@@ -141,19 +142,19 @@ fn a_disk_that_is_full_to_the_last_byte_loses_nothing_acknowledged() {
             }
         }
         ensure!(!written.is_empty(), "something was acknowledged before");
-        fleet.all_run()?;
-        make_room(fleet)?;
+        fleet.ensure_all_running()?;
+        remove_fillers(fleet)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
         println!("writes came back {took:.2?} after there was space");
         written.insert("after".to_owned(), b"v".to_vec());
-        fleet.all_ready().await?;
-        holds(&clients, &written).await?;
-        verdict::converge(fleet, "", Duration::from_secs(20)).await?;
-        fleet.all_run()?;
+        fleet.wait_all_ready().await?;
+        assert_readable(&clients, &written).await?;
+        harness::converge(fleet, "", Duration::from_secs(20)).await?;
+        fleet.ensure_all_running()?;
         // What was said and what is on the disk are the same after a restart, too.
         fleet.members.iter_mut().try_for_each(Member::kill)?;
         (0..3).try_for_each(|number| fleet.start_member(number))?;
-        fleet.all_ready().await?;
-        holds(&clients, &written).await
+        fleet.wait_all_ready().await?;
+        assert_readable(&clients, &written).await
     });
 }

@@ -5,18 +5,19 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Fleet, Shape},
-    history::{Load, Mix, Plan, Recorder, Seen},
-    time_limit, verdict,
+    fleet::{Disks, Fleet, FleetSpec},
+    harness,
+    history::{Load, OpMix, OpResult, Recorder, Workload},
+    rng::{self, SeededRng},
+    time_limit,
 };
 
 /// How long the others may take to go on, and a process to notice that its disk hangs.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How the leader goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum LeaderFailure {
     /// SIGKILL.
     Killed,
     /// SIGTERM: it hands over first.
@@ -26,132 +27,136 @@ enum Way {
 }
 
 /// What the writers met in one run.
-struct Gap {
+struct FailoverStats {
     /// The longest time without an acknowledgement.
-    silence: Duration,
+    gap: Duration,
     /// The longest time that one request took that was answered or refused.
     slowest: Duration,
 }
 
 #[test]
 fn writes_resume_after_the_leader_is_killed() {
-    measure(Way::Killed, Duration::from_millis(1_500));
+    measure(LeaderFailure::Killed, Duration::from_millis(1_500));
 }
 
 #[test]
 fn a_terminated_leader_transfers_leadership_and_writes_resume() {
-    measure(Way::Terminated, Duration::from_millis(100));
+    measure(LeaderFailure::Terminated, Duration::from_millis(100));
 }
 
 #[test]
 fn a_leader_whose_disk_freezes_exits_and_writes_resume() {
-    measure(Way::DiskFrozen, Duration::from_secs(5));
+    measure(LeaderFailure::DiskFrozen, Duration::from_secs(5));
 }
 
 /// Runs `KVFLEET_GAPS` failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
-fn measure(way: Way, limit: Duration) {
-    let runs = dice::count("KVFLEET_GAPS", 3);
-    let seed = dice::seed();
-    println!("{way:?}: KVFLEET_SEED={seed}");
-    let disks = if way == Way::DiskFrozen { Disks::Volumes } else { Disks::Shared };
-    let shape = Shape {
-        arguments: vec!["--disk-timeout=3s".to_owned()],
-        ..Shape::three(disks)
+fn measure(failure: LeaderFailure, limit: Duration) {
+    let runs = rng::env_count("KVFLEET_GAPS", 3);
+    let seed = rng::seed();
+    println!("{failure:?}: KVFLEET_SEED={seed}");
+    let disks = if failure == LeaderFailure::DiskFrozen {
+        Disks::Volumes
+    } else {
+        Disks::Shared
     };
-    verdict::on_fleet(shape, async |fleet| {
-        let dice = Dice::new(seed);
+    let spec = FleetSpec {
+        arguments: vec!["--disk-timeout=3s".to_owned()],
+        ..FleetSpec::three(disks)
+    };
+    harness::on_fleet(spec, async |fleet| {
+        let rng = SeededRng::new(seed);
         let recorder = Recorder::default();
-        let mut gaps = Vec::new();
+        let mut results = Vec::new();
         for number in 0..runs as u64 {
-            gaps.push(one(fleet, way, &dice.fork(number), &recorder).await?);
+            results.push(run_failover(fleet, failure, &rng.fork(number), &recorder).await?);
         }
-        let at = |mut values: Vec<Duration>, percent: usize| {
+        let percentile = |mut values: Vec<Duration>, percent: usize| {
             values.sort_unstable();
             values[(values.len() * percent).div_ceil(100).clamp(1, values.len()) - 1]
         };
-        let shown = |values: &[Duration], percent| format!("{} ms", at(values.to_vec(), percent).as_millis());
-        let silences: Vec<Duration> = gaps.iter().map(|gap| gap.silence).collect();
-        let slowest: Vec<Duration> = gaps.iter().map(|gap| gap.slowest).collect();
+        let format_ms = |values: &[Duration], percent| format!("{} ms", percentile(values.to_vec(), percent).as_millis());
+        let largest_gaps: Vec<Duration> = results.iter().map(|stats| stats.gap).collect();
+        let slowest: Vec<Duration> = results.iter().map(|stats| stats.slowest).collect();
         println!(
-            "{way:?}, {runs} runs: largest gap between acknowledged writes p50 {} max {}; slowest answer p50 {} max {}",
-            shown(&silences, 50),
-            shown(&silences, 100),
-            shown(&slowest, 50),
-            shown(&slowest, 100),
+            "{failure:?}, {runs} runs: largest gap between acknowledged writes p50 {} max {}; slowest answer p50 {} max {}",
+            format_ms(&largest_gaps, 50),
+            format_ms(&largest_gaps, 100),
+            format_ms(&slowest, 50),
+            format_ms(&slowest, 100),
         );
-        verdict::judge(fleet, "gap-", &recorder, &format!("{way:?}")).await;
-        time_limit::check(&format!("{way:?}: p99 of the largest gap"), at(silences, 99), limit);
+        harness::verify(fleet, "gap-", &recorder, &format!("{failure:?}")).await;
+        time_limit::check(&format!("{failure:?}: p99 of the largest gap"), percentile(largest_gaps, 99), limit);
         Ok(())
     });
 }
 
-async fn one(fleet: &mut Fleet, way: Way, dice: &Dice, recorder: &Recorder) -> Result<Gap> {
-    let begun = recorder.now();
-    let prefix = format!("gap-{begun}");
+async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng, recorder: &Recorder) -> Result<FailoverStats> {
+    let started = recorder.now();
+    let prefix = format!("gap-{started}");
     // Every member has writers, the leader's too: its clients are the ones whose requests are in flight when it goes. Nothing is ever left to this
     // timeout.
-    let plan = Plan {
-        mix: Mix::WRITES,
+    let workload = Workload {
+        mix: OpMix::WRITES,
         timeout: Duration::from_secs(20),
-        ..Plan::mixed(&prefix)
+        ..Workload::mixed(&prefix)
     };
-    let mut load = Load::start(fleet, &plan, dice, recorder)?;
-    load.more(300).await?;
+    let mut load = Load::start(fleet, &workload, rng, recorder)?;
+    load.wait_for(300).await?;
     let leader = fleet.leader().await?;
     // It may have led, and frozen, in an earlier run.
-    let said = fleet.member(leader).said().len();
-    let struck = recorder.now();
-    match way {
-        Way::Killed => fleet.member(leader).kill()?,
-        Way::Terminated => fleet.member(leader).process()?.signal("TERM")?,
-        Way::DiskFrozen => fleet.member(leader).disk()?.freeze()?,
+    let log_offset = fleet.member(leader).read_log().len();
+    let failed_at = recorder.now();
+    match failure {
+        LeaderFailure::Killed => fleet.member(leader).kill()?,
+        LeaderFailure::Terminated => fleet.member(leader).process()?.signal("TERM")?,
+        LeaderFailure::DiskFrozen => fleet.member(leader).disk()?.freeze()?,
     }
     // Until another leads and the load goes on, through the two that are left.
     let others: Vec<usize> = (0..fleet.size()).filter(|number| *number != leader).collect();
-    wait::until(PATIENCE, async || {
-        let acknowledged = recorder.written_since(struck + 50_000_000, &others);
-        ensure!(acknowledged > 200, "{way:?}: only {acknowledged} writes through the others");
-        fleet.another_leads(leader, Duration::ZERO).await
+    wait::until(TIMEOUT, async || {
+        let acknowledged = recorder.written_since(failed_at + 50_000_000, &others);
+        ensure!(acknowledged > 200, "{failure:?}: only {acknowledged} writes through the others");
+        fleet.wait_for_new_leader(leader, Duration::ZERO).await
     })
     .await?;
-    let ended = recorder.now();
-    match way {
-        Way::Killed => {}
-        Way::Terminated => {
-            let status = fleet.member(leader).take()?.wait()?;
+    let recovered_at = recorder.now();
+    match failure {
+        LeaderFailure::Killed => {}
+        LeaderFailure::Terminated => {
+            let status = fleet.member(leader).take_process()?.wait()?;
             ensure!(status.success(), "after SIGTERM the leader exited with {status}");
-            let log = fleet.member(leader).said().split_off(said);
+            let log = fleet.member(leader).read_log().split_off(log_offset);
             ensure!(log.contains("leadership handed over"), "no leadership transfer in the log:\n{log}");
         }
-        Way::DiskFrozen => {
+        LeaderFailure::DiskFrozen => {
             // The kernel lets go of its threads only when the disk answers again; what they were told stays.
-            wait::until(PATIENCE, async || {
-                let said = fleet.member(leader).said().split_off(said);
-                ensure!(said.contains("the disk hangs"), "a process whose disk hangs goes on");
+            wait::until(TIMEOUT, async || {
+                let log_offset = fleet.member(leader).read_log().split_off(log_offset);
+                ensure!(log_offset.contains("the disk hangs"), "a process whose disk hangs goes on");
                 Ok(())
             })
             .await?;
             fleet.member(leader).disk()?.thaw()?;
-            let status = fleet.member(leader).take()?.wait()?;
+            let status = fleet.member(leader).take_process()?.wait()?;
             ensure!(!status.success(), "a process whose disk hung ended with {status}");
         }
     }
     load.stop().await?;
     fleet.start_member(leader)?;
-    fleet.all_ready().await?;
+    fleet.wait_all_ready().await?;
 
     let mut run = recorder.history().records;
-    run.retain(|record| record.called >= begun && record.called <= ended);
+    run.retain(|record| record.invoked >= started && record.invoked <= recovered_at);
     let acknowledged = run
         .iter()
-        .filter(|record| matches!(record.seen, Seen::Written { .. }) && record.answered <= ended);
-    let mut acknowledged: Vec<u64> = acknowledged.map(|record| record.answered).collect();
+        .filter(|record| matches!(record.result, OpResult::Written { .. }) && record.completed <= recovered_at);
+    let mut acknowledged: Vec<u64> = acknowledged.map(|record| record.completed).collect();
     acknowledged.sort_unstable();
-    let silence = acknowledged.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX);
-    let slowest = run.iter().map(|record| record.answered - record.called).max().unwrap_or(0);
-    ensure!(Duration::from_nanos(slowest) < plan.timeout, "{way:?}: a request timed out");
-    Ok(Gap {
-        silence: Duration::from_nanos(silence),
+    let gap = acknowledged.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX);
+    let slowest = run.iter().map(|record| record.completed - record.invoked).max().unwrap_or(0);
+    ensure!(Duration::from_nanos(slowest) < workload.timeout, "{failure:?}: a request timed out");
+    Ok(FailoverStats {
+        gap: Duration::from_nanos(gap),
         slowest: Duration::from_nanos(slowest),
     })
 }

@@ -13,17 +13,17 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{Client, End, ListOptions};
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Shape},
+    fleet::{Disks, FleetSpec},
+    harness,
     nemesis::Fault,
-    verdict,
+    rng::{self, SeededRng},
 };
 
 const PUSHERS: usize = 8;
 const POPPERS: usize = 8;
 const FAULTS: usize = 8;
 /// Elements that are taken between two faults.
-const BETWEEN: usize = 200;
+const POPS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 const QUEUE: &str = "queue";
 
@@ -32,23 +32,23 @@ type Pushed = Vec<(String, bool)>;
 
 /// covers rows 32, 33, 92
 #[test]
-fn what_is_pushed_is_taken_once_and_in_its_order() {
-    let seed = dice::seed();
+fn pushed_elements_are_popped_once_and_in_order() {
+    let seed = rng::seed();
     println!("lists: KVFLEET_SEED={seed}");
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
-        let mut dice = Dice::new(seed);
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+        let mut rng = SeededRng::new(seed);
         let client = fleet.client(0, TIMEOUT)?;
         // A new group knows no lists yet: that comes with its feature level.
-        let made = async {
+        let created = async {
             while client.push(QUEUE, &[]).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), made)
+        tokio::time::timeout(Duration::from_secs(60), created)
             .await
             .context("there is no queue after a minute")?;
         let (pushing, popping) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(true)));
-        let (news, mut taken) = tokio::sync::mpsc::unbounded_channel();
+        let (progress, mut popped) = tokio::sync::mpsc::unbounded_channel();
         let (mut pushers, mut poppers) = (Vec::new(), Vec::new());
         for number in 0..PUSHERS {
             let client = fleet.client(number % fleet.size(), TIMEOUT)?;
@@ -56,17 +56,17 @@ fn what_is_pushed_is_taken_once_and_in_its_order() {
         }
         for number in 0..POPPERS {
             let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            poppers.push(tokio::spawn(pop(client, Arc::clone(&popping), news.clone())));
+            poppers.push(tokio::spawn(pop(client, Arc::clone(&popping), progress.clone())));
         }
-        drop(news);
+        drop(progress);
         for _ in 0..FAULTS {
-            for _ in 0..BETWEEN {
-                let element = tokio::time::timeout(Duration::from_secs(60), taken.recv()).await;
+            for _ in 0..POPS_PER_FAULT {
+                let element = tokio::time::timeout(Duration::from_secs(60), popped.recv()).await;
                 element
                     .context("no element was taken for a minute")?
                     .context("all clients have ended")?;
             }
-            Fault::draw(&mut dice).strike(fleet, &mut dice).await?;
+            Fault::random(&mut rng).inject(fleet, &mut rng).await?;
         }
         pushing.store(false, Ordering::Relaxed);
         let mut pushed = Vec::new();
@@ -74,30 +74,30 @@ fn what_is_pushed_is_taken_once_and_in_its_order() {
             pushed.push(pusher.await?);
         }
         popping.store(false, Ordering::Relaxed);
-        let (mut all, mut in_doubt) = (Vec::new(), 0);
+        let (mut all, mut unknown) = (Vec::new(), 0);
         for popper in poppers {
-            let (elements, doubts) = popper.await??;
+            let (elements, unknown_pops) = popper.await??;
             all.push(elements);
-            in_doubt += doubts;
+            unknown += unknown_pops;
         }
-        fleet.all_ready().await?;
+        fleet.wait_all_ready().await?;
         let rest = fleet
             .client(0, Duration::from_secs(10))?
             .get(QUEUE)
             .await?
             .context("the queue is gone")?;
         all.push(serde_json::from_slice(&rest.value)?);
-        judge(&pushed, &all, in_doubt)?;
+        verify(&pushed, &all, unknown)?;
         let (pushes, pops) = (pushed.iter().map(Vec::len).sum::<usize>(), all.iter().map(Vec::len).sum::<usize>());
-        println!("{pushes} pushed, {pops} found, {in_doubt} pops in doubt, {FAULTS} faults");
+        println!("{pushes} pushed, {pops} found, {unknown} pops in doubt, {FAULTS} faults");
         Ok(())
     });
 }
 
-async fn push(client: Client, own: usize, go_on: Arc<AtomicBool>) -> Pushed {
+async fn push(client: Client, id: usize, running: Arc<AtomicBool>) -> Pushed {
     let mut pushed = Pushed::new();
-    while go_on.load(Ordering::Relaxed) {
-        let element = format!("{own} {:08}", pushed.len());
+    while running.load(Ordering::Relaxed) {
+        let element = format!("{id} {:08}", pushed.len());
         let outcome = client.push(QUEUE, &[&element]).await;
         match outcome {
             Ok(_) => pushed.push((element, true)),
@@ -113,36 +113,36 @@ async fn push(client: Client, own: usize, go_on: Arc<AtomicBool>) -> Pushed {
 }
 
 /// What was taken, and how many answers were lost, each with up to one element.
-async fn pop(client: Client, go_on: Arc<AtomicBool>, news: tokio::sync::mpsc::UnboundedSender<()>) -> Result<(Vec<String>, usize)> {
+async fn pop(client: Client, running: Arc<AtomicBool>, progress: tokio::sync::mpsc::UnboundedSender<()>) -> Result<(Vec<String>, usize)> {
     let head = ListOptions {
         end: End::Head,
         ..ListOptions::default()
     };
-    let (mut taken, mut in_doubt) = (Vec::new(), 0);
-    while go_on.load(Ordering::Relaxed) {
+    let (mut popped, mut unknown) = (Vec::new(), 0);
+    while running.load(Ordering::Relaxed) {
         match client.pop_with(QUEUE, 1, &head).await {
             Ok(list) if list.values.is_empty() => tokio::time::sleep(Duration::from_millis(2)).await,
             Ok(list) => {
-                taken.extend(list.values);
-                let _ = news.send(());
+                popped.extend(list.values);
+                let _ = progress.send(());
             }
             Err(error) => {
-                in_doubt += usize::from(error.outcome() != Outcome::NotApplied);
+                unknown += usize::from(error.outcome() != Outcome::NotApplied);
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }
     }
-    Ok((taken, in_doubt))
+    Ok((popped, unknown))
 }
 
 /// `found` has what each popper took, in its order, and what is left.
-fn judge(pushed: &[Pushed], found: &[Vec<String>], in_doubt: usize) -> Result<()> {
-    let mut known: BTreeMap<&str, bool> = pushed.iter().flatten().map(|(element, sure)| (element.as_str(), *sure)).collect();
+fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()> {
+    let mut remaining: BTreeMap<&str, bool> = pushed.iter().flatten().map(|(element, acked)| (element.as_str(), *acked)).collect();
     for elements in found {
         let mut last = BTreeMap::new();
         for element in elements {
             ensure!(
-                known.remove(element.as_str()).is_some(),
+                remaining.remove(element.as_str()).is_some(),
                 "{element} was taken twice, or was never pushed"
             );
             let (pusher, number) = element.split_once(' ').context("an element of another form")?;
@@ -150,10 +150,10 @@ fn judge(pushed: &[Pushed], found: &[Vec<String>], in_doubt: usize) -> Result<()
             ensure!(before < Some(number), "{element} was taken after {before:?} of the same client");
         }
     }
-    let lost = known.values().filter(|sure| **sure).count();
+    let lost = remaining.values().filter(|acked| **acked).count();
     ensure!(
-        lost <= in_doubt,
-        "{lost} acknowledged elements are nowhere, and only {in_doubt} pops are in doubt"
+        lost <= unknown,
+        "{lost} acknowledged elements are nowhere, and only {unknown} pops are in doubt"
     );
     Ok(())
 }

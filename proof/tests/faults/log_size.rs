@@ -10,32 +10,31 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, PutOptions};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    dice,
-    fleet::{Disks, Shape},
-    verdict,
+    fleet::{Disks, FleetSpec},
+    harness, rng,
 };
 
 /// For one request, on a machine whose disk has a gigabyte to write.
-const REQUEST: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of the tenant, and of its only record.
-const VALUE: usize = 1 << 20;
+const VALUE_BYTES: usize = 1 << 20;
 /// What the files of the log may take, spares and all, and less than what was written …
-const MOST: u64 = 1 << 30;
+const MAX_LOG_BYTES: u64 = 1 << 30;
 /// … this long after the last write.
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const WRITERS: usize = 4;
-const WRITES_A_SECOND: u64 = 500;
+const WRITES_PER_SECOND: u64 = 500;
 
 async fn put(client: &Client, key: &str, value: Vec<u8>) -> Result<()> {
     client.put(key, value, &PutOptions::default()).await.map(drop).context("a put")
 }
 
 /// As `du`: the blocks of all files.
-fn used(folder: &Path) -> Result<u64> {
+fn disk_usage(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(directory)? {
         match entry?.metadata() {
-            Ok(found) => bytes += found.blocks() * 512,
+            Ok(metadata) => bytes += metadata.blocks() * 512,
             // A segment that was dropped between the two calls.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
@@ -45,17 +44,17 @@ fn used(folder: &Path) -> Result<u64> {
 }
 
 #[test]
-fn overwriting_one_key_fills_no_volume() {
-    let overwrites = dice::count("KVFLEET_OVERWRITES", 500);
-    let most = MOST.min((overwrites * VALUE) as u64 * 3 / 4);
-    verdict::on_fleet_exclusive(Shape::three(Disks::Shared), async |fleet| {
-        let begun = Instant::now();
+fn overwriting_one_key_keeps_the_log_bounded() {
+    let overwrites = rng::env_count("KVFLEET_OVERWRITES", 500);
+    let limit = MAX_LOG_BYTES.min((overwrites * VALUE_BYTES) as u64 * 3 / 4);
+    harness::on_fleet_exclusive(FleetSpec::three(Disks::Shared), async |fleet| {
+        let started = Instant::now();
         let writers = (0..WRITERS).map(|writer| {
-            let client = fleet.client(writer % 3, REQUEST);
+            let client = fleet.client(writer % 3, REQUEST_TIMEOUT);
             async move {
                 let client = client?;
                 for number in (writer..overwrites).step_by(WRITERS) {
-                    let mut value = vec![b'v'; VALUE];
+                    let mut value = vec![b'v'; VALUE_BYTES];
                     value[..8].copy_from_slice(&(number as u64).to_be_bytes());
                     put(&client, "one", value).await?;
                 }
@@ -63,13 +62,17 @@ fn overwriting_one_key_fills_no_volume() {
             }
         });
         futures::future::try_join_all(writers).await?;
-        println!("{overwrites} overwrites of {} KiB took {:.1?}", VALUE >> 10, begun.elapsed());
+        println!(
+            "{overwrites} overwrites of {} KiB took {:.1?}",
+            VALUE_BYTES >> 10,
+            started.elapsed()
+        );
         let ended = Instant::now();
         for number in 0..3 {
             let log = fleet.member(number).data.join("raft");
-            wait::until(SOON.saturating_sub(ended.elapsed()), async || {
-                let (bytes, after) = (used(&log)?, ended.elapsed());
-                ensure!(bytes <= most, "member {number} still has {} MiB of log", bytes >> 20);
+            wait::until(TIMEOUT.saturating_sub(ended.elapsed()), async || {
+                let (bytes, after) = (disk_usage(&log)?, ended.elapsed());
+                ensure!(bytes <= limit, "member {number} still has {} MiB of log", bytes >> 20);
                 println!("member {number}: {} MiB of log after {after:.1?}", bytes >> 20);
                 Ok(())
             })
@@ -80,20 +83,22 @@ fn overwriting_one_key_fills_no_volume() {
 }
 
 #[test]
-fn a_follower_that_was_away_under_load_needs_no_copy_of_everything() {
-    let seconds = dice::count("KVFLEET_AWAY_SECONDS", 10) as u64;
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
+fn follower_catches_up_after_an_outage_without_a_snapshot() {
+    let seconds = rng::env_count("KVFLEET_AWAY_SECONDS", 10) as u64;
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
         let leader = fleet.leader().await?;
-        let away = (leader + 1) % 3;
-        fleet.member(away).kill()?;
-        let clients = (0..WRITERS).map(|_| fleet.client(leader, REQUEST)).collect::<Result<Vec<_>>>()?;
-        let begun = Instant::now();
-        let total = WRITES_A_SECOND * seconds;
+        let follower = (leader + 1) % 3;
+        fleet.member(follower).kill()?;
+        let clients = (0..WRITERS)
+            .map(|_| fleet.client(leader, REQUEST_TIMEOUT))
+            .collect::<Result<Vec<_>>>()?;
+        let started = Instant::now();
+        let total = WRITES_PER_SECOND * seconds;
         let writers = clients.iter().enumerate().map(|(writer, client)| async move {
             for number in (writer as u64..total).step_by(WRITERS) {
                 // At the pace of the whole; a machine that cannot keep it writes as fast as it can.
                 tokio::time::sleep_until(
-                    (begun + Duration::from_secs(1) * u32::try_from(number)? / u32::try_from(WRITES_A_SECOND)?).into(),
+                    (started + Duration::from_secs(1) * u32::try_from(number)? / u32::try_from(WRITES_PER_SECOND)?).into(),
                 )
                 .await;
                 put(client, &format!("away/{number}"), vec![b'v'; 1_000]).await?;
@@ -101,14 +106,14 @@ fn a_follower_that_was_away_under_load_needs_no_copy_of_everything() {
             anyhow::Ok(())
         });
         futures::future::try_join_all(writers).await?;
-        println!("{total} writes took {:.1?}", begun.elapsed());
-        fleet.start_member(away)?;
-        let took = fleet.ready(away).await?;
-        fleet.converge("away/", SOON).await?;
+        println!("{total} writes took {:.1?}", started.elapsed());
+        fleet.start_member(follower)?;
+        let took = fleet.wait_ready(follower).await?;
+        fleet.converge("away/", TIMEOUT).await?;
         println!("the follower was ready after {took:.1?}");
         for number in 0..3 {
-            let standing = fleet.standing(number).await.context("its metrics")?;
-            ensure!(standing.snapshots_sent == 0, "member {number} has sent snapshots: {standing:?}");
+            let metrics = fleet.metrics(number).await.context("its metrics")?;
+            ensure!(metrics.snapshots_sent == 0, "member {number} has sent snapshots: {metrics:?}");
         }
         Ok(())
     });

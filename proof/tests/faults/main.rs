@@ -8,8 +8,10 @@
 //! The tests may run in parallel. `KVFLEET_BARS=1` runs them one at a time and enforces their wall-clock limits.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
+mod acked_writes;
 mod client;
 mod clocks;
+mod connection_flood;
 mod corruption;
 mod counters;
 mod deletions;
@@ -18,11 +20,9 @@ mod frozen;
 mod full_disks;
 mod gaps;
 mod histories;
-mod ledger;
 mod lists;
 mod log_size;
 mod partition;
 mod pauses;
 mod power;
-mod strangers;
 mod volumes;

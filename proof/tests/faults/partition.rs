@@ -3,39 +3,39 @@
 use std::time::{Duration, Instant};
 
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Shape},
-    history::{Load, Plan, Recorder},
-    verdict,
+    fleet::{Disks, FleetSpec},
+    harness,
+    history::{Load, Recorder, Workload},
+    rng::{self, SeededRng},
 };
 
 /// covers row 102
 #[test]
 fn members_converge_after_a_long_partition() {
-    let lasts = Duration::from_secs(dice::count("KVFLEET_PARTITION_SECONDS", 4) as u64);
-    let seed = dice::seed();
-    println!("partitions of {lasts:?}: KVFLEET_SEED={seed}");
-    verdict::on_fleet(Shape::three(Disks::Shared), async |fleet| {
-        let dice = Dice::new(seed);
-        for (number, of_leader) in [(0, false), (1, true)] {
+    let duration = Duration::from_secs(rng::env_count("KVFLEET_PARTITION_SECONDS", 4) as u64);
+    let seed = rng::seed();
+    println!("partitions of {duration:?}: KVFLEET_SEED={seed}");
+    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+        let rng = SeededRng::new(seed);
+        for (number, isolate_leader) in [(0, false), (1, true)] {
             let recorder = Recorder::default();
             let prefix = format!("partition-{number}");
-            let mut load = Load::start(fleet, &Plan::mixed(&prefix), &dice.fork(number), &recorder)?;
-            load.more(200).await?;
+            let mut load = Load::start(fleet, &Workload::mixed(&prefix), &rng.fork(number), &recorder)?;
+            load.wait_for(200).await?;
             let leader = fleet.leader().await?;
-            let alone = if of_leader { leader } else { (leader + 1) % 3 };
-            let begun = Instant::now();
-            fleet.network.isolate(alone)?;
-            tokio::time::sleep(lasts / 2).await;
+            let isolated = if isolate_leader { leader } else { (leader + 1) % 3 };
+            let started = Instant::now();
+            fleet.network.isolate(isolated)?;
+            tokio::time::sleep(duration / 2).await;
             // The majority serves meanwhile.
-            load.more(200).await?;
-            tokio::time::sleep(lasts.saturating_sub(begun.elapsed())).await;
+            load.wait_for(200).await?;
+            tokio::time::sleep(duration.saturating_sub(started.elapsed())).await;
             load.stop().await?;
             fleet.network.heal()?;
-            let who = if of_leader { "the leader" } else { "a follower" };
-            println!("{who} was isolated for {lasts:?}");
-            verdict::converge(fleet, &prefix, verdict::CONVERGENCE_LIMIT).await?;
-            verdict::judge(fleet, &prefix, &recorder, &format!("partition of {who}")).await;
+            let role = if isolate_leader { "the leader" } else { "a follower" };
+            println!("{role} was isolated for {duration:?}");
+            harness::converge(fleet, &prefix, harness::CONVERGENCE_LIMIT).await?;
+            harness::verify(fleet, &prefix, &recorder, &format!("partition of {role}")).await;
         }
         Ok(())
     });

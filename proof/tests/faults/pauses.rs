@@ -6,29 +6,29 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::PutOptions;
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Consistency, Disks, Fleet, Shape},
-    history::{Load, Mix, Plan, Recorder},
-    verdict,
+    fleet::{Consistency, Disks, Fleet, FleetSpec},
+    harness,
+    history::{Load, OpMix, Recorder, Workload},
+    rng::{self, SeededRng},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Shorter than every pause in these tests.
 const DISK_TIMEOUT: Duration = Duration::from_secs(4);
 
-fn shape() -> Shape {
-    Shape {
+fn spec() -> FleetSpec {
+    FleetSpec {
         arguments: vec![format!("--disk-timeout={}s", DISK_TIMEOUT.as_secs())],
-        ..Shape::three(Disks::Volumes)
+        ..FleetSpec::three(Disks::Volumes)
     }
 }
 
 fn writers(fleet: &Fleet, recorder: &Recorder) -> Result<Load> {
-    let plan = Plan {
-        mix: Mix::WRITES,
-        ..Plan::mixed("paused")
+    let workload = Workload {
+        mix: OpMix::WRITES,
+        ..Workload::mixed("paused")
     };
-    Load::start(fleet, &plan, &Dice::new(dice::seed()), recorder)
+    Load::start(fleet, &workload, &SeededRng::new(rng::seed()), recorder)
 }
 
 async fn put(fleet: &Fleet, number: usize, key: &str) -> Result<()> {
@@ -42,7 +42,7 @@ async fn put(fleet: &Fleet, number: usize, key: &str) -> Result<()> {
 
 /// Freezes all volumes, and checks during the whole pause that every member is ready and serves local reads.
 async fn pause_all(fleet: &mut Fleet) -> Result<()> {
-    let pause = Duration::from_secs(dice::count("KVFLEET_PAUSE_SECONDS", 6) as u64);
+    let pause = Duration::from_secs(rng::env_count("KVFLEET_PAUSE_SECONDS", 6) as u64);
     let leader = fleet.leader().await?;
     let client = fleet.client(leader, TIMEOUT)?;
     std::thread::scope(|scope| {
@@ -53,12 +53,12 @@ async fn pause_all(fleet: &mut Fleet) -> Result<()> {
     let started = Instant::now();
     while started.elapsed() < pause {
         for number in 0..fleet.size() {
-            let at = format!("member {number}, {:.1?} into the pause", started.elapsed());
-            let found = fleet.values(number, "before", Consistency::Any).await.context(at.clone())?;
-            ensure!(found.len() == 1, "{at}: read {found:?}");
+            let label = format!("member {number}, {:.1?} into the pause", started.elapsed());
+            let found = fleet.values(number, "before", Consistency::Any).await.context(label.clone())?;
+            ensure!(found.len() == 1, "{label}: read {found:?}");
             ensure!(
-                fleet.standing(number).await.is_none_or(|standing| standing.ready),
-                "{at}: not ready"
+                fleet.metrics(number).await.is_none_or(|metrics| metrics.ready),
+                "{label}: not ready"
             );
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -68,23 +68,23 @@ async fn pause_all(fleet: &mut Fleet) -> Result<()> {
     for number in 0..fleet.size() {
         put(fleet, number, "after").await?;
     }
-    fleet.all_run()
+    fleet.ensure_all_running()
 }
 
 #[test]
-fn a_storage_pause_on_all_members_ends_none_and_local_reads_continue() {
-    verdict::on_fleet(shape(), async |fleet| {
+fn members_survive_a_storage_pause_and_serve_local_reads() {
+    harness::on_fleet(spec(), async |fleet| {
         put(fleet, 0, "before").await?;
-        verdict::converge(fleet, "before", verdict::CONVERGENCE_LIMIT).await?;
+        harness::converge(fleet, "before", harness::CONVERGENCE_LIMIT).await?;
         pause_all(fleet).await.context("idle")?;
 
         let recorder = Recorder::default();
         let mut load = writers(fleet, &recorder)?;
-        load.more(100).await?;
+        load.wait_for(100).await?;
         pause_all(fleet).await.context("under load")?;
-        load.more(100).await?;
+        load.wait_for(100).await?;
         load.stop().await?;
-        verdict::judge(fleet, "paused", &recorder, "a storage pause").await;
+        harness::verify(fleet, "paused", &recorder, "a storage pause").await;
         Ok(())
     });
 }
@@ -92,9 +92,9 @@ fn a_storage_pause_on_all_members_ends_none_and_local_reads_continue() {
 /// A pause of all volumes looks like this when the leader's last flush ends just before it.
 #[test]
 fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_call() {
-    verdict::on_fleet(shape(), async |fleet| {
+    harness::on_fleet(spec(), async |fleet| {
         put(fleet, 0, "before").await?;
-        verdict::converge(fleet, "before", verdict::CONVERGENCE_LIMIT).await?;
+        harness::converge(fleet, "before", harness::CONVERGENCE_LIMIT).await?;
         let leader = fleet.leader().await?;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         followers.iter().try_for_each(|number| fleet.member(*number).disk()?.freeze())?;
@@ -103,7 +103,7 @@ fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_
         let started = Instant::now();
         while started.elapsed() < DISK_TIMEOUT + Duration::from_secs(2) {
             for number in followers {
-                let is_ready = fleet.standing(number).await.is_none_or(|standing| standing.ready);
+                let is_ready = fleet.metrics(number).await.is_none_or(|metrics| metrics.ready);
                 ensure!(is_ready, "member {number} is not ready {:.1?} into the pause", started.elapsed());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -113,13 +113,13 @@ fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_
         for number in 0..fleet.size() {
             put(fleet, number, "after").await?;
         }
-        fleet.all_run()
+        fleet.ensure_all_running()
     });
 }
 
 #[test]
-fn a_process_that_is_stopped_during_a_flush_does_not_exit_but_one_with_a_hung_disk_does() {
-    verdict::on_fleet(shape(), async |fleet| {
+fn member_exits_on_a_hung_disk_but_not_after_sigstop_during_a_flush() {
+    harness::on_fleet(spec(), async |fleet| {
         let leader = fleet.leader().await?;
         let follower = (leader + 1) % 3;
         // The frozen volume keeps the flush under way until the process has continued.
@@ -132,7 +132,7 @@ fn a_process_that_is_stopped_during_a_flush_does_not_exit_but_one_with_a_hung_di
         tokio::time::sleep(Duration::from_millis(500)).await;
         fleet.member(follower).disk()?.thaw()?;
         put(fleet, follower, "continued").await?;
-        fleet.all_run()?;
+        fleet.ensure_all_running()?;
 
         let leader = fleet.leader().await?;
         let follower = (leader + 1) % 3;
@@ -140,7 +140,7 @@ fn a_process_that_is_stopped_during_a_flush_does_not_exit_but_one_with_a_hung_di
         put(fleet, leader, "hung").await?;
         wait::until(TIMEOUT, async || {
             ensure!(
-                fleet.member(follower).said().contains("the disk hangs"),
+                fleet.member(follower).read_log().contains("the disk hangs"),
                 "the follower keeps running"
             );
             Ok(())

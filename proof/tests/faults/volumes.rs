@@ -12,9 +12,10 @@ use kvfleet_api::{Code, tenant::DeleteMode};
 use kvfleet_client::data::{Client, Error, PutOptions};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    dice::{self, Dice},
-    fleet::{Disks, Fleet, Member, Shape},
-    time_limit, verdict,
+    fleet::{Disks, Fleet, FleetSpec, Member},
+    harness,
+    rng::{self, SeededRng},
+    time_limit,
 };
 
 const MIB: usize = 1 << 20;
@@ -28,13 +29,13 @@ fn is_full_size() -> bool {
     std::env::var_os("KVFLEET_VOLUMES").is_some()
 }
 
-fn shape(members: usize, volume_mib: usize) -> Shape {
+fn spec(members: usize, volume_mib: usize) -> FleetSpec {
     let tenant = |name| format!("- name: {name}\n  quota: {{storage: 8Gi}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n");
-    Shape {
+    FleetSpec {
         members,
         volume_bytes: (volume_mib * MIB) as u64,
         tenants: tenant("deleted") + &tenant("kept"),
-        ..Shape::three(Disks::Volumes)
+        ..FleetSpec::three(Disks::Volumes)
     }
 }
 
@@ -53,7 +54,7 @@ async fn put(client: &Client, key: &str, value: &[u8]) -> Result<bool> {
 /// Writes up to `count` values. Each writer stops at its first 507. Returns the acknowledged keys.
 async fn fill(fleet: &Fleet, tenant: &str, value: &[u8], count: usize) -> Result<Vec<String>> {
     let writers = (0..WRITERS).map(|writer| async move {
-        let client = fleet.client_of(tenant, writer % fleet.size(), TIMEOUT).await?;
+        let client = fleet.tenant_client(tenant, writer % fleet.size(), TIMEOUT).await?;
         let mut written = Vec::new();
         for number in (writer..count).step_by(WRITERS) {
             let key = format!("k{number:06}");
@@ -95,16 +96,16 @@ fn allocated(directory: &Path) -> u64 {
 
 /// Fills the volumes until they refuse writes, restarts all members, and makes them writable again by a deletion.
 fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
-    verdict::on_fleet_exclusive(shape(members, volume_mib), async |fleet| {
-        let value = Dice::new(dice::seed()).noise(VALUE_BYTES);
+    harness::on_fleet_exclusive(spec(members, volume_mib), async |fleet| {
+        let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);
         let keys = fill(fleet, "deleted", &value, volume_mib * MIB / VALUE_BYTES).await?;
         let stored_mib = keys.len() * VALUE_BYTES / MIB;
         println!("{members} member(s) on {volume_mib}Mi: 507 after {stored_mib} MiB of values");
         ensure!(stored_mib >= expected_mib, "{volume_mib}Mi hold only {stored_mib} MiB of values");
-        fleet.all_run()?;
+        fleet.ensure_all_running()?;
         for member in &fleet.members {
             ensure!(
-                !member.said().contains("waits for disk space"),
+                !member.read_log().contains("waits for disk space"),
                 "the reserve of {} ran out",
                 member.name
             );
@@ -112,8 +113,8 @@ fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
 
         fleet.members.iter_mut().try_for_each(Member::kill)?;
         (0..members).try_for_each(|number| fleet.start_member(number))?;
-        fleet.all_ready().await?;
-        check_values(&fleet.client_of("deleted", members - 1, TIMEOUT).await?, &keys, &value).await?;
+        fleet.wait_all_ready().await?;
+        check_values(&fleet.tenant_client("deleted", members - 1, TIMEOUT).await?, &keys, &value).await?;
 
         delete_tenant(fleet).await?;
         let count = 16 * MIB / VALUE_BYTES;
@@ -122,7 +123,7 @@ fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
             Ok(())
         })
         .await?;
-        fleet.all_run()
+        fleet.ensure_all_running()
     });
 }
 
@@ -137,10 +138,10 @@ fn volumes_of_256_mib_hold_64_mib_of_values() {
 }
 
 #[test]
-fn the_disk_space_of_a_deleted_tenant_returns_without_further_writes() {
+fn disk_space_of_a_deleted_tenant_is_reclaimed_without_further_writes() {
     let (members, bytes) = if is_full_size() { (3, 300 * MIB) } else { (1, 48 * MIB) };
-    verdict::on_fleet(shape(members, 8_192), async |fleet| {
-        let value = Dice::new(dice::seed()).noise(VALUE_BYTES);
+    harness::on_fleet(spec(members, 8_192), async |fleet| {
+        let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);
         let count = bytes / VALUE_BYTES;
         // Written at the same time, so the two tenants share files.
         let (_, kept) = futures::try_join!(fill(fleet, "deleted", &value, count), fill(fleet, "kept", &value, count / 4))?;
@@ -156,7 +157,7 @@ fn the_disk_space_of_a_deleted_tenant_returns_without_further_writes() {
             .await?;
         }
         time_limit::check("return of 80% of a deleted tenant's space", started.elapsed(), RECLAIM_LIMIT);
-        check_values(&fleet.client_of("kept", 0, TIMEOUT).await?, &kept, &value).await?;
-        fleet.all_run()
+        check_values(&fleet.tenant_client("kept", 0, TIMEOUT).await?, &kept, &value).await?;
+        fleet.ensure_all_running()
     });
 }

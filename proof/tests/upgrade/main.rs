@@ -5,40 +5,40 @@
 //! though not the same interleaving. Needs what the fault tests need (CONTRIBUTING.md).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
-mod before;
+mod downgrade;
 mod migration;
-mod refusal;
+mod previous_release;
 mod rolling;
 mod round;
 
 use std::time::Duration;
 
-use kvfleet_proof::{dice, fleet::Program, verdict};
+use kvfleet_proof::{fleet::Binary, harness, rng};
 
 #[test]
-fn the_previous_release_and_this_version_make_one_group() {
-    mix_with(before::program);
+fn previous_release_and_this_version_run_in_one_group() {
+    run_rounds(previous_release::binary);
 }
 
 /// The previous release may know every level, so this version with `--max-level` plays the older one.
 ///
 /// covers row 16
 #[test]
-fn two_versions_make_one_group_and_the_older_is_refused_once_the_level_is_raised() {
-    mix_with(|| Ok(Program::under_test()?.with(["--max-level=1"])));
+fn older_version_refuses_to_start_after_the_level_is_raised() {
+    run_rounds(|| Ok(Binary::under_test()?.with_args(["--max-level=1"])));
 }
 
-fn mix_with(older: fn() -> anyhow::Result<Program>) {
-    let rounds = dice::count("KVFLEET_UPGRADES", 1);
-    let mixed = Duration::from_secs(dice::count("KVFLEET_MIXED_SECONDS", 15) as u64);
-    verdict::run(async {
-        let programs = round::Programs {
-            before: older()?,
-            this: Program::under_test()?,
+fn run_rounds(older: fn() -> anyhow::Result<Binary>) {
+    let rounds = rng::env_count("KVFLEET_UPGRADES", 1);
+    let mixed = Duration::from_secs(rng::env_count("KVFLEET_MIXED_SECONDS", 15) as u64);
+    harness::run(async {
+        let versions = round::Versions {
+            previous: older()?,
+            current: Binary::under_test()?,
         };
-        println!("before: {:?}", programs.before);
-        for seed in dice::rounds("upgrade", rounds) {
-            round::run(&programs, seed, mixed).await?;
+        println!("before: {:?}", versions.previous);
+        for seed in rng::rounds("upgrade", rounds) {
+            round::run(&versions, seed, mixed).await?;
         }
         Ok(())
     });

@@ -4,29 +4,29 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kvfleet_local_cluster::wait;
-use kvfleet_proof::fleet::Program;
+use kvfleet_proof::fleet::Binary;
 
-use crate::{refusal, rolling::Group};
+use crate::{downgrade, rolling::RollingGroup};
 
 /// How long the leader may take to raise the level once nothing holds it.
-const RAISING: Duration = Duration::from_secs(30);
+const RAISE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The two programs.
-pub struct Programs {
+pub struct Versions {
     /// The older one, or what stands in for it.
-    pub before: Program,
+    pub previous: Binary,
     /// The one under test.
-    pub this: Program,
+    pub current: Binary,
 }
 
 /// Runs a round in which both programs are in the group for about `mixed`.
-pub async fn run(programs: &Programs, seed: u64, mixed: Duration) -> Result<()> {
-    let Programs { before, this } = programs;
-    let held = this.clone().with(["--hold-level"]);
+pub async fn run(versions: &Versions, seed: u64, mixed: Duration) -> Result<()> {
+    let Versions { previous, current } = versions;
+    let held = current.clone().with_args(["--hold-level"]);
     // Each way of the whole group has two stretches with both programs, and there are three ways.
-    let mut group = Group::start(before, seed, mixed / 6).await?;
+    let mut group = RollingGroup::start(previous, seed, mixed / 6).await?;
     let old = group.fleet.report(0).await?.supported_levels.highest;
-    reach(&group, old).await?;
+    wait_for_level(&group, old).await?;
 
     group.roll(&held, old).await?;
     let new = group.fleet.report(0).await?.supported_levels.highest;
@@ -34,39 +34,39 @@ pub async fn run(programs: &Programs, seed: u64, mixed: Duration) -> Result<()> 
         new >= old,
         "{new} is the highest level now, and was {old}: no program forgets a level"
     );
-    group.roll(before, old).await?;
+    group.roll(previous, old).await?;
     group.roll(&held, old).await?;
 
-    let mut what = format!("seed {seed}: both know level {old}");
-    if let Some(took) = let_go(&mut group, this, (old, new)).await? {
-        let number = group.any_member();
-        refusal::refused(&mut group.fleet, number, (before, this), (old, new)).await?;
-        group.stretch().await?;
-        what = format!("seed {seed}: level {old} to {new}, at all members {took:.1?} after the last let go");
+    let mut label = format!("seed {seed}: both know level {old}");
+    if let Some(took) = release_level(&mut group, current, (old, new)).await? {
+        let index = group.random_member();
+        downgrade::assert_refused(&mut group.fleet, index, (previous, current), (old, new)).await?;
+        group.run_faults().await?;
+        label = format!("seed {seed}: level {old} to {new}, at all members {took:.1?} after the last let go");
     }
-    group.judge(&what).await
+    group.verify(&label).await
 }
 
 /// Lets the level go, member by member, and waits until it is raised: how long that took. None when there is none to raise.
-async fn let_go(group: &mut Group, this: &Program, (old, new): (u32, u32)) -> Result<Option<Duration>> {
-    for number in group.order() {
-        group.replace(number, this).await?;
+async fn release_level(group: &mut RollingGroup, current: &Binary, (old, new): (u32, u32)) -> Result<Option<Duration>> {
+    for index in group.shuffled_members() {
+        group.replace(index, current).await?;
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     // What is asked of a group that raises its level is what is asked of it at any other time.
-    group.stretch().await?;
-    reach(group, new).await?;
-    let took = begun.elapsed();
-    group.load.more(300).await?;
+    group.run_faults().await?;
+    wait_for_level(group, new).await?;
+    let took = started.elapsed();
+    group.load.wait_for(300).await?;
     Ok((new > old).then_some(took))
 }
 
 /// Waits until all members are at a level.
-async fn reach(group: &Group, level: u32) -> Result<()> {
-    wait::until(RAISING, async || {
-        for number in 0..group.fleet.size() {
-            let found = group.fleet.report(number).await?.level;
-            ensure!(found == Some(level), "member {number} is at {found:?}, not at level {level}");
+async fn wait_for_level(group: &RollingGroup, level: u32) -> Result<()> {
+    wait::until(RAISE_TIMEOUT, async || {
+        for index in 0..group.fleet.size() {
+            let found = group.fleet.report(index).await?.level;
+            ensure!(found == Some(level), "member {index} is at {found:?}, not at level {level}");
         }
         Ok(())
     })

@@ -23,33 +23,33 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member closes a connection that is idle for 10 s: a call sent at that moment would fail.
-const IDLE: Duration = Duration::from_secs(9);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(9);
 /// Answers are held whole, many at once: a forged member must not exhaust the caller's memory.
-const LONGEST_ANSWER: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// The list of 10,000 tenants has 6 MB.
-const LONGEST_TENANT_LIST: usize = 16 << 20;
+const MAX_TENANT_LIST_BYTES: usize = 16 << 20;
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 type Stream = Box<TlsStream<TcpStream>>;
 
 #[derive(Debug)]
-pub(super) struct Connections {
+pub(super) struct ConnectionPool {
     tls: Arc<ClientConfig>,
-    idle: Mutex<Vec<Idle>>,
+    idle: Mutex<Vec<IdleConnection>>,
 }
 
 #[derive(Debug)]
-struct Idle {
+struct IdleConnection {
     address: SocketAddr,
     stream: Stream,
     since: Instant,
 }
 
-impl Connections {
+impl ConnectionPool {
     pub(super) fn new(tls: ClientConfig) -> Self {
-        Connections {
+        ConnectionPool {
             tls: Arc::new(tls),
             idle: Mutex::default(),
         }
@@ -60,54 +60,54 @@ impl Connections {
         &self,
         address: SocketAddr,
         request: Request<Full<Bytes>>,
-        limit: Duration,
-    ) -> Result<Response<Bytes>, Failure> {
+        timeout: Duration,
+    ) -> Result<Response<Bytes>, BoxError> {
         tokio::select! {
             // A process that wakes from a freeze must not go on sending.
             biased;
-            () = tokio::time::sleep(limit) => Err("the call timed out".into()),
-            answer = Box::pin(self.exchange(address, request)) => answer,
+            () = tokio::time::sleep(timeout) => Err("the call timed out".into()),
+            response = Box::pin(self.exchange(address, request)) => response,
         }
     }
 
-    async fn exchange(&self, address: SocketAddr, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Failure> {
-        let mut stream = match self.take(address) {
+    async fn exchange(&self, address: SocketAddr, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, BoxError> {
+        let mut stream = match self.take_idle(address) {
             Some(stream) => stream,
-            None => tokio::time::timeout(CONNECT, self.connect(address))
+            None => tokio::time::timeout(CONNECT_TIMEOUT, self.connect(address))
                 .await
                 .map_err(|_| "connecting timed out")??,
         };
-        let reads = request.method().is_safe();
-        let longest = match request.uri().path() {
-            path::admin::TENANTS => LONGEST_TENANT_LIST,
-            _ => LONGEST_ANSWER,
+        let is_read = request.method().is_safe();
+        let max_bytes = match request.uri().path() {
+            path::admin::TENANTS => MAX_TENANT_LIST_BYTES,
+            _ => MAX_RESPONSE_BYTES,
         };
         let (mut sender, connection) = http1::handshake(TokioIo::new(&mut stream)).await?;
-        let answer = async {
+        let response = async {
             let (head, body) = sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, longest).collect().await?;
-            Ok::<_, Failure>(Response::from_parts(head, body.to_bytes()))
+            let body = Limited::new(body, max_bytes).collect().await?;
+            Ok::<_, BoxError>(Response::from_parts(head, body.to_bytes()))
         };
-        let driven = async {
+        let driver = async {
             // Its end reaches the answer, which may be complete all the same.
             let _ = connection.await;
             std::future::pending().await
         };
-        let answer = tokio::select! {
-            answer = answer => answer?,
-            never = driven => never,
+        let response = tokio::select! {
+            response = response => response?,
+            never = driver => never,
         };
         // A write may be refused before its body was read.
-        if (reads || answer.status().is_success()) && !answer.headers().contains_key(CONNECTION) {
+        if (is_read || response.status().is_success()) && !response.headers().contains_key(CONNECTION) {
             let mut idle = self.idle();
             idle.retain(|idle| idle.address != address);
-            idle.push(Idle {
+            idle.push(IdleConnection {
                 address,
                 stream,
                 since: Instant::now(),
             });
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn connect(&self, address: SocketAddr) -> std::io::Result<Stream> {
@@ -117,9 +117,9 @@ impl Connections {
         Ok(Box::new(stream))
     }
 
-    fn take(&self, address: SocketAddr) -> Option<Stream> {
+    fn take_idle(&self, address: SocketAddr) -> Option<Stream> {
         let mut idle = self.idle();
-        idle.retain(|idle| idle.since.elapsed() < IDLE);
+        idle.retain(|idle| idle.since.elapsed() < IDLE_TIMEOUT);
         let position = idle.iter().position(|idle| idle.address == address)?;
         let mut stream = idle.swap_remove(position).stream;
         // There is nothing to read from an idle connection, unless the member has closed it.
@@ -127,7 +127,7 @@ impl Connections {
         read.is_pending().then_some(stream)
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -20,7 +20,7 @@ const SETTINGS: &str = include_str!("../../../../compat/0.1.0/client/responses/s
 const UNKNOWN_LIMIT: &str = include_str!("../../../../compat/0.1.0/client/responses/unknown-limit.json");
 
 /// Starts a member that sends these statuses and bodies in order. The receiver gets the bodies of the requests.
-fn member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {
+fn mock_member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {
     let authority = Authority::create("one", None).unwrap();
     let [own, operator] = [Role::Member, Role::Operator].map(|role| authority.issue(role.identity("one"), &[], None).unwrap());
     let ca = authority.pair().certificate.as_bytes();
@@ -56,53 +56,53 @@ fn member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver
     (AdminClient::new(&tls, "one").unwrap(), address, bodies)
 }
 
-fn part(response: &str, name: &str) -> Value {
+fn field(response: &str, name: &str) -> Value {
     serde_json::from_str::<Value>(response).unwrap()[name].take()
 }
 
 fn default_config() -> TenantConfig {
     TenantConfig {
         limits: TenantLimits::default(),
-        ..serde_json::from_value(part(TENANT, "config")).unwrap()
+        ..serde_json::from_value(field(TENANT, "config")).unwrap()
     }
 }
 
 #[tokio::test]
-async fn a_report_of_0_1_0_predates_feature_levels() {
+async fn report_of_0_1_0_predates_feature_levels() {
     let newer = MEMBERS.replacen('{', r#"{"supportedLevels":{"lowest":1,"highest":1},"#, 1);
-    let (client, address, _) = member(&[(200, MEMBERS), (200, &newer)]);
+    let (client, address, _) = mock_member(&[(200, MEMBERS), (200, &newer)]);
     assert!(client.members(address).await.unwrap().predates_feature_levels());
     assert!(!client.members(address).await.unwrap().predates_feature_levels());
 }
 
 #[tokio::test]
-async fn a_member_of_0_1_0_gets_settings_in_its_own_form() {
-    let (client, address, bodies) = member(&[(200, SETTINGS)]);
+async fn settings_are_sent_in_0_1_0_format() {
+    let (client, address, bodies) = mock_member(&[(200, SETTINGS)]);
     let status = client.put_settings(address, &Settings::default()).await.unwrap();
     assert_eq!(status.settings, Settings::default());
-    assert_eq!(bodies.recv().unwrap(), part(SETTINGS, "settings"));
+    assert_eq!(bodies.recv().unwrap(), field(SETTINGS, "settings"));
 }
 
 #[tokio::test]
-async fn a_tenant_is_put_with_all_limits_and_then_in_the_form_of_0_1_0() {
-    let (client, address, bodies) = member(&[(400, UNKNOWN_LIMIT), (200, TENANT)]);
+async fn put_tenant_falls_back_to_0_1_0_format() {
+    let (client, address, bodies) = mock_member(&[(400, UNKNOWN_LIMIT), (200, TENANT)]);
     let status = client.put_tenant(address, "acme", &default_config()).await.unwrap();
     assert_eq!(status.config, default_config());
     assert_eq!(bodies.recv().unwrap()["limits"]["rateLimit"], json!(RateLimit::HIGHEST));
-    assert_eq!(bodies.recv().unwrap(), part(TENANT, "config"));
+    assert_eq!(bodies.recv().unwrap(), field(TENANT, "config"));
 }
 
 #[tokio::test]
 async fn a_newer_limit_is_never_dropped_for_a_member_of_0_1_0() {
-    let (client, address, bodies) = member(&[(400, UNKNOWN_LIMIT), (400, UNKNOWN_LIMIT)]);
+    let (client, address, bodies) = mock_member(&[(400, UNKNOWN_LIMIT), (400, UNKNOWN_LIMIT)]);
     let mut config = default_config();
     (config.limits.eviction, config.limits.rate_limit) = (Eviction::LeastRecentlyUsed, RateLimit::DEFAULT_0_2);
     let error = client.put_tenant(address, "acme", &config).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::InvalidBody));
-    let mut wanted = part(TENANT, "config");
-    wanted["limits"]["eviction"] = json!("LeastRecentlyUsed");
-    wanted["limits"]["rateLimit"] = json!(RateLimit::DEFAULT_0_2);
-    assert_eq!(bodies.iter().last(), Some(wanted));
+    let mut expected = field(TENANT, "config");
+    expected["limits"]["eviction"] = json!("LeastRecentlyUsed");
+    expected["limits"]["rateLimit"] = json!(RateLimit::DEFAULT_0_2);
+    assert_eq!(bodies.iter().last(), Some(expected));
 }
 
 fn not_yet_supported() -> String {
@@ -117,20 +117,20 @@ fn sent_bursts(bodies: &mpsc::Receiver<Value>) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn a_new_group_of_0_2_0_gets_the_highest_rate_once_its_level_has_risen() {
-    let refusal = not_yet_supported();
-    let (client, address, bodies) = member(&[(501, &refusal), (200, SETTINGS), (501, &refusal), (200, TENANT)]);
+async fn put_tenant_waits_for_feature_level_of_new_0_2_0_group() {
+    let rejection = not_yet_supported();
+    let (client, address, bodies) = mock_member(&[(501, &rejection), (200, SETTINGS), (501, &rejection), (200, TENANT)]);
     client.put_tenant(address, "acme", &default_config()).await.unwrap();
     assert_eq!(sent_bursts(&bodies), [1_000_000; 3]);
 }
 
 #[tokio::test]
-async fn a_held_group_of_0_2_0_gets_its_own_default_in_place_of_the_highest_rate_only() {
-    let (refusal, held) = (
+async fn held_0_2_0_group_gets_its_default_only_instead_of_highest_rate() {
+    let (rejection, held) = (
         not_yet_supported(),
         SETTINGS.replace(r#""logLevel""#, r#""holdLevel":true,"logLevel""#),
     );
-    let (client, address, bodies) = member(&[(501, &refusal), (200, &held), (200, TENANT), (501, &refusal)]);
+    let (client, address, bodies) = mock_member(&[(501, &rejection), (200, &held), (200, TENANT), (501, &rejection)]);
     let mut config = default_config();
     client.put_tenant(address, "acme", &config).await.unwrap();
     config.limits.rate_limit.burst = 7;

@@ -10,17 +10,17 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::{
-    client::{Client, accepted},
+    client::{Client, check_status},
     error::Error,
-    pages::{Record, ScanOptions},
     records::GetOptions,
+    scan::{Record, ScanOptions},
 };
 
 /// How long the server waits for a change, and the way there and back.
-const WAIT: Duration = Duration::from_secs(35);
+const POLL_TIMEOUT: Duration = Duration::from_secs(35);
 /// Between an attempt and the next one; doubled each time, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Which changes; the default: all from now on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct Change {
 }
 
 #[derive(Deserialize)]
-struct Page {
+struct ChangesPage {
     changes: Vec<Change>,
     revision: u64,
 }
@@ -65,14 +65,14 @@ pub struct Changes {
     /// All changes up to it were handed out.
     revision: Option<u64>,
     /// Not handed out yet, each with the revision that is reached then.
-    waiting: VecDeque<(Change, Option<u64>)>,
+    pending: VecDeque<(Change, Option<u64>)>,
     /// Up to where changes have come; none before the server has told where it is.
-    through: Option<u64>,
+    fetched: Option<u64>,
     /// The next page of records, which come before changes.
-    records: Option<ScanOptions>,
+    initial_scan: Option<ScanOptions>,
     /// Records that were written while they came: up to these revisions, changes are older than what was handed out.
-    newer: HashMap<String, u64>,
-    newest: u64,
+    scanned: HashMap<String, u64>,
+    max_scanned: u64,
 }
 
 impl Client {
@@ -80,7 +80,7 @@ impl Client {
     pub fn changes(&self, options: ChangesOptions) -> Changes {
         let ChangesOptions { since, prefix, initial } = options;
         let since = since.filter(|_| !initial);
-        let records = initial.then(|| ScanOptions {
+        let initial_scan = initial.then(|| ScanOptions {
             prefix: prefix.clone(),
             ..ScanOptions::default()
         });
@@ -88,11 +88,11 @@ impl Client {
             client: self.clone(),
             prefix,
             revision: since,
-            waiting: VecDeque::new(),
-            through: since,
-            records,
-            newer: HashMap::new(),
-            newest: 0,
+            pending: VecDeque::new(),
+            fetched: since,
+            initial_scan,
+            scanned: HashMap::new(),
+            max_scanned: 0,
         }
     }
 }
@@ -110,17 +110,17 @@ impl Changes {
     /// # Errors
     /// [`Error::Refused`] when it does not help to ask again: `revision-compacted` when the changes are no longer kept.
     pub async fn next(&mut self) -> Result<Change, Error> {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         loop {
-            if let Some((change, reached)) = self.waiting.pop_front() {
-                self.revision = reached;
+            if let Some((change, resume)) = self.pending.pop_front() {
+                self.revision = resume;
                 return Ok(change);
             }
             match self.fetch().await {
-                Ok(()) => pause = FIRST_PAUSE,
-                Err(error) if error.ends_a_read_for_now() => {
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
+                Ok(()) => backoff = MIN_BACKOFF,
+                Err(error) if error.is_transient() => {
+                    tokio::time::sleep(backoff).await;
+                    backoff = (backoff * 2).min(MAX_BACKOFF);
                 }
                 Err(error) => return Err(error),
             }
@@ -129,81 +129,81 @@ impl Changes {
 
     /// Makes one request.
     async fn fetch(&mut self) -> Result<(), Error> {
-        if let (Some(begun), Some(scan)) = (self.through, &self.records) {
-            return self.fetch_records(begun, scan.clone()).await;
+        if let (Some(start), Some(scan)) = (self.fetched, &self.initial_scan) {
+            return self.fetch_records(start, scan.clone()).await;
         }
-        let mut page = self.ask().await?;
-        if self.records.is_some() {
+        let mut page = self.poll().await?;
+        if self.initial_scan.is_some() {
             // The records have these already.
             page.changes.clear();
         }
-        self.take(page);
+        self.enqueue(page);
         Ok(())
     }
 
-    fn take(&mut self, Page { changes, revision }: Page) {
-        let is_news = |change: &Change| self.newer.get(&change.key).is_none_or(|newer| change.revision > *newer);
-        let mut news = changes.into_iter().filter(is_news).peekable();
-        let mut waiting = VecDeque::new();
-        while let Some(change) = news.next() {
-            let reached = if news.peek().is_some() { change.revision } else { revision };
-            waiting.push_back((change, self.known(reached)));
+    fn enqueue(&mut self, ChangesPage { changes, revision }: ChangesPage) {
+        let is_new = |change: &Change| self.scanned.get(&change.key).is_none_or(|scanned| change.revision > *scanned);
+        let mut unseen = changes.into_iter().filter(is_new).peekable();
+        let mut pending = VecDeque::new();
+        while let Some(change) = unseen.next() {
+            let resume = if unseen.peek().is_some() { change.revision } else { revision };
+            pending.push_back((change, self.resume_point(resume)));
         }
-        drop(news);
-        self.waiting = waiting;
-        self.through = Some(revision);
-        if self.waiting.is_empty() {
-            self.revision = self.known(revision);
+        drop(unseen);
+        self.pending = pending;
+        self.fetched = Some(revision);
+        if self.pending.is_empty() {
+            self.revision = self.resume_point(revision);
         }
-        if revision >= self.newest {
-            self.newer.clear();
+        if revision >= self.max_scanned {
+            self.scanned.clear();
         }
     }
 
-    fn known(&self, revision: u64) -> Option<u64> {
-        (self.records.is_none() && revision >= self.newest).then_some(revision)
+    fn resume_point(&self, revision: u64) -> Option<u64> {
+        (self.initial_scan.is_none() && revision >= self.max_scanned).then_some(revision)
     }
 
-    async fn fetch_records(&mut self, begun: u64, mut scan: ScanOptions) -> Result<(), Error> {
+    async fn fetch_records(&mut self, start: u64, mut scan: ScanOptions) -> Result<(), Error> {
         // Any member will do that has all changes up to where the feed goes on.
         scan.read = GetOptions {
             consistency: Consistency::Any,
-            min_revision: Some(begun),
+            min_revision: Some(start),
         };
         let page = self.client.scan(&scan).await?;
         scan.cursor = page.cursor;
-        self.records = scan.cursor.is_some().then_some(scan);
+        self.initial_scan = scan.cursor.is_some().then_some(scan);
         for record in page.items {
-            if record.revision > begun {
-                self.newer.insert(record.key.clone(), record.revision);
-                self.newest = self.newest.max(record.revision);
+            if record.revision > start {
+                self.scanned.insert(record.key.clone(), record.revision);
+                self.max_scanned = self.max_scanned.max(record.revision);
             }
-            self.waiting.push_back((Change::of(record), None));
+            self.pending.push_back((Change::from_record(record), None));
         }
-        let reached = self.known(begun);
-        match self.waiting.back_mut() {
-            Some((_, last)) => *last = reached,
-            None => self.revision = reached,
+        let resume = self.resume_point(start);
+        match self.pending.back_mut() {
+            Some((_, last)) => *last = resume,
+            None => self.revision = resume,
         }
         Ok(())
     }
 
-    async fn ask(&self) -> Result<Page, Error> {
+    async fn poll(&self) -> Result<ChangesPage, Error> {
         let mut query = Vec::new();
-        match self.through {
+        match self.fetched {
             Some(revision) => query.push(("since", revision.to_string())),
             // Where it is now, at once: what comes while a connection breaks must not be missed.
             None => query.push(("timeout", "0s".to_owned())),
         }
         query.extend(self.prefix.clone().map(|prefix| ("prefix", prefix)));
-        let request = self.client.tenants(Method::GET, "changes").query(&query).timeout(WAIT);
-        Ok(accepted(self.client.execute(request).await?).await?.json().await?)
+        let request = self.client.request(Method::GET, "changes").query(&query).timeout(POLL_TIMEOUT);
+        Ok(check_status(self.client.execute(request).await?).await?.json().await?)
     }
 }
 
 impl Change {
     /// A record as it is.
-    fn of(record: Record) -> Self {
+    fn from_record(record: Record) -> Self {
         Change {
             kind: "put".to_owned(),
             key: record.key.clone(),
@@ -218,7 +218,7 @@ impl Change {
 mod tests {
     use super::*;
 
-    fn page(revision: u64, changes: &[(&str, u64)]) -> Page {
+    fn page(revision: u64, changes: &[(&str, u64)]) -> ChangesPage {
         let change = |(key, revision): &(&str, u64)| Change {
             kind: "put".to_owned(),
             key: (*key).to_owned(),
@@ -227,32 +227,32 @@ mod tests {
             item: None,
         };
         let changes = changes.iter().map(change).collect();
-        Page { changes, revision }
+        ChangesPage { changes, revision }
     }
 
     #[test]
-    fn a_change_that_a_record_already_has_does_not_come_again() {
+    fn changes_covered_by_initial_scan_are_skipped() {
         let client = Client::new("http://kv.example/api/v1/tenants/acme", "token").unwrap();
         let mut changes = client.changes(ChangesOptions::default());
         // As after records of which `b` was written again, at 11 and at 13, while they came.
-        changes.newer.insert("b".to_owned(), 13);
-        changes.newest = 13;
-        let mut seen = Vec::new();
+        changes.scanned.insert("b".to_owned(), 13);
+        changes.max_scanned = 13;
+        let mut actual = Vec::new();
         for page in [
             page(12, &[("b", 11), ("a", 12)]),
             page(15, &[("b", 13), ("b", 14), ("a", 15)]),
             page(17, &[]),
         ] {
-            changes.take(page);
-            seen.extend(
+            changes.enqueue(page);
+            actual.extend(
                 changes
-                    .waiting
+                    .pending
                     .drain(..)
-                    .map(|(change, reached)| (change.key, change.revision, reached)),
+                    .map(|(change, resume)| (change.key, change.revision, resume)),
             );
         }
-        let wanted = [("a", 12, None), ("b", 14, Some(14)), ("a", 15, Some(15))];
-        assert_eq!(seen, wanted.map(|(key, revision, reached)| (key.to_owned(), revision, reached)));
-        assert_eq!((changes.revision(), changes.through), (Some(17), Some(17)));
+        let expected = [("a", 12, None), ("b", 14, Some(14)), ("a", 15, Some(15))];
+        assert_eq!(actual, expected.map(|(key, revision, resume)| (key.to_owned(), revision, resume)));
+        assert_eq!((changes.revision(), changes.fetched), (Some(17), Some(17)));
     }
 }

@@ -19,15 +19,15 @@ use super::{error::Error, token::Token};
 use crate::tls;
 
 /// Everything but RFC 3986's unreserved characters and `/`, which the server takes as part of the key.
-const KEY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
+const KEY_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
 /// Between an attempt and the next one; doubled each time, up to the longest.
-pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(50);
-pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const MIN_BACKOFF: Duration = Duration::from_millis(50);
+pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a server tries to answer, unless configured. It is told only of less.
-const USUAL: Duration = Duration::from_secs(5);
+const DEFAULT_SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// For the way there and back, beside the time that the server is given.
-const ON_THE_WAY: Duration = Duration::from_secs(1);
+const NETWORK_MARGIN: Duration = Duration::from_secs(1);
 
 /// A client for one tenant. Cheap to clone; clones share connections.
 #[derive(Clone, Debug)]
@@ -36,9 +36,9 @@ pub struct Client {
     endpoint: Arc<str>,
     token: Arc<Token>,
     /// How long a call may be repeated; none = it is sent once.
-    within: Option<Duration>,
+    retry_timeout: Option<Duration>,
     /// By what the server knows its next change.
-    key: Option<Arc<str>>,
+    idempotency_key: Option<Arc<str>>,
 }
 
 /// What a request does if it reaches the server twice.
@@ -49,7 +49,7 @@ pub(super) enum Effect {
     /// It could be done twice, or undo what another client has written in between.
     Write,
     /// Nothing, because it has a key: the server remembers what it was answered.
-    Once,
+    Idempotent,
 }
 
 impl Client {
@@ -83,8 +83,8 @@ impl Client {
             http,
             endpoint: endpoint.into(),
             token: Arc::new(Token::new(token, None)),
-            within: None,
-            key: None,
+            retry_timeout: None,
+            idempotency_key: None,
         })
     }
 
@@ -122,8 +122,8 @@ impl Client {
     /// A put and a deletion are repeated only if they certainly had no effect: the server has said so, or was never reached. Otherwise they
     /// could undo what another client has written since. `Retry-After` is obeyed.
     #[must_use]
-    pub fn repeating(mut self, within: Duration) -> Self {
-        self.within = Some(within);
+    pub fn with_retries(mut self, retry_timeout: Duration) -> Self {
+        self.retry_timeout = Some(retry_timeout);
         self
     }
 
@@ -133,36 +133,36 @@ impl Client {
     /// remembers it for ten minutes unless it is configured otherwise. Another change with the key is refused (`idempotency-mismatch`). Reads,
     /// puts and deletions take no key.
     #[must_use]
-    pub fn once(&self, key: &str) -> Self {
+    pub fn with_idempotency_key(&self, key: &str) -> Self {
         Client {
-            key: Some(key.into()),
+            idempotency_key: Some(key.into()),
             ..self.clone()
         }
     }
 
     /// How long a call may be repeated.
-    pub(super) fn patience(&self) -> Duration {
-        self.within.unwrap_or_default()
+    pub(super) fn retry_timeout(&self) -> Duration {
+        self.retry_timeout.unwrap_or_default()
     }
 
     /// A request about one key below `resource`.
-    pub(super) fn keyed(&self, method: Method, resource: &str, key: &str) -> RequestBuilder {
+    pub(super) fn key_request(&self, method: Method, resource: &str, key: &str) -> RequestBuilder {
         // A URL library resolves dot segments before it sends them; in the query they stay what they are. A proxy may also merge slashes.
-        let mangled = key.split('/').any(|segment| matches!(segment, "." | "..")) || key.starts_with('/') || key.contains("//");
-        if mangled {
-            self.tenants(method, resource).query(&[("key", key)])
+        let needs_query = key.split('/').any(|segment| matches!(segment, "." | "..")) || key.starts_with('/') || key.contains("//");
+        if needs_query {
+            self.request(method, resource).query(&[("key", key)])
         } else {
-            self.tenants(method, &format!("{resource}/{}", utf8_percent_encode(key, KEY)))
+            self.request(method, &format!("{resource}/{}", utf8_percent_encode(key, KEY_ENCODE_SET)))
         }
     }
 
     /// A request about the tenant.
-    pub(super) fn tenants(&self, method: Method, resource: &str) -> RequestBuilder {
+    pub(super) fn request(&self, method: Method, resource: &str) -> RequestBuilder {
         self.http.request(method, format!("{}/{resource}", self.endpoint))
     }
 
     /// A request about what belongs to no tenant.
-    pub(super) fn global(&self, method: Method, path: &str) -> RequestBuilder {
+    pub(super) fn root_request(&self, method: Method, path: &str) -> RequestBuilder {
         let server = self
             .endpoint
             .split_once(path::TENANTS)
@@ -189,63 +189,63 @@ impl Client {
     /// # Errors
     /// What the last attempt ended with.
     pub(super) async fn send(&self, effect: Effect, mut request: RequestBuilder) -> Result<Response, Error> {
-        let key = self.key.as_deref().map(Cow::Borrowed);
-        let key = key.or_else(|| self.within.map(|_| random_key().into()));
-        if let Some(key) = key.filter(|_| effect == Effect::Once) {
+        let key = self.idempotency_key.as_deref().map(Cow::Borrowed);
+        let key = key.or_else(|| self.retry_timeout.map(|_| random_key().into()));
+        if let Some(key) = key.filter(|_| effect == Effect::Idempotent) {
             let escaped = key.replace('\\', r"\\").replace('"', r#"\""#);
             request = request.header(header::IDEMPOTENCY_KEY, format!("\"{escaped}\""));
         }
-        let Some(within) = self.within else {
-            return accepted(self.execute(request).await?).await;
+        let Some(retry_timeout) = self.retry_timeout else {
+            return check_status(self.execute(request).await?).await;
         };
-        let end = Instant::now() + within;
-        let mut pause = FIRST_PAUSE;
-        let mut tells_time = true;
+        let deadline = Instant::now() + retry_timeout;
+        let mut backoff = MIN_BACKOFF;
+        let mut send_timeout = true;
         // Why it is not known whether the server has done it.
-        let mut doubt = None;
+        let mut uncertain = None;
         loop {
-            let left = end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+            let remaining = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
             // Every body of this client is in memory, so there is always a copy.
             let Some(mut attempt) = request.try_clone() else {
-                return accepted(self.execute(request).await?).await;
+                return check_status(self.execute(request).await?).await;
             };
-            if tells_time && left < USUAL {
+            if send_timeout && remaining < DEFAULT_SERVER_TIMEOUT {
                 // So a write that cannot be done in time is answered with its outcome, and not cut off.
-                attempt = attempt.header(header::TIMEOUT, format!("{}ms", left.as_millis()));
+                attempt = attempt.header(header::TIMEOUT, format!("{}ms", remaining.as_millis()));
             }
-            let mut wait = Duration::ZERO;
-            let error = match self.execute(attempt.timeout(left + ON_THE_WAY)).await {
+            let mut retry_after = Duration::ZERO;
+            let error = match self.execute(attempt.timeout(remaining + NETWORK_MARGIN)).await {
                 Ok(response) => {
-                    let seconds = stated(&response, "retry-after").and_then(|text| text.parse().ok());
-                    wait = Duration::from_secs(seconds.unwrap_or(0));
-                    match accepted(response).await {
+                    let seconds = header_str(&response, "retry-after").and_then(|text| text.parse().ok());
+                    retry_after = Duration::from_secs(seconds.unwrap_or(0));
+                    match check_status(response).await {
                         Ok(response) => return Ok(response),
                         Err(error) => error,
                     }
                 }
                 Err(error) => error.into(),
             };
-            if tells_time && is_about_time(&error) {
+            if send_timeout && is_timeout_rejected(&error) {
                 // The cluster allows no call as much as is left: it will answer in time by itself.
-                tells_time = false;
+                send_timeout = false;
                 continue;
             }
             let is_safe = match effect {
-                Effect::Read => error.ends_a_read_for_now(),
+                Effect::Read => error.is_transient(),
                 Effect::Write => error.is_retryable() && error.outcome() == Outcome::NotApplied,
-                Effect::Once => error.is_retryable(),
+                Effect::Idempotent => error.is_retryable(),
             };
-            pause = pause.max(wait);
+            backoff = backoff.max(retry_after);
             // Not `Instant::now() + pause`: a server may name any number.
-            if !is_safe || pause >= end.saturating_duration_since(Instant::now()) {
+            if !is_safe || backoff >= deadline.saturating_duration_since(Instant::now()) {
                 // That this attempt had no effect says nothing of an earlier one.
-                return Err(doubt.filter(|_| !error.is_verdict()).unwrap_or(error));
+                return Err(uncertain.filter(|_| !error.is_definitive()).unwrap_or(error));
             }
-            if effect == Effect::Once && error.outcome() == Outcome::Unknown {
-                doubt = Some(error);
+            if effect == Effect::Idempotent && error.outcome() == Outcome::Unknown {
+                uncertain = Some(error);
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 }
@@ -254,24 +254,24 @@ impl Client {
 fn random_key() -> String {
     let mut bytes = [0; 16];
     // It fails only where the system has no randomness, and then no connection could be encrypted either. An empty key would be refused.
-    let known = SystemRandom::new().fill(&mut bytes);
-    known.map(|()| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map(|()| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
 }
 
 /// Whether the server has refused `KV-Timeout`.
-fn is_about_time(error: &Error) -> bool {
+fn is_timeout_rejected(error: &Error) -> bool {
     let Error::Refused(problem) = error else { return false };
     let pointer = problem.pointer.as_deref().unwrap_or_default();
     problem.code == Code::InvalidParameter && pointer.eq_ignore_ascii_case(header::TIMEOUT)
 }
 
 /// What a header of the answer says.
-pub(super) fn stated<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+pub(super) fn header_str<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
 }
 
 /// The answer, if it is a success.
-pub(super) async fn accepted(response: Response) -> Result<Response, Error> {
+pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
     if response.status().is_success() {
         return Ok(response);
     }
@@ -300,16 +300,16 @@ mod tests {
     use super::*;
 
     /// A server that gives each connection the next of these answers; its endpoint.
-    async fn server(answers: Vec<&'static str>) -> String {
-        server_telling(answers, tokio::sync::mpsc::unbounded_channel().0).await
+    async fn mock_server(responses: Vec<&'static str>) -> String {
+        recording_server(responses, tokio::sync::mpsc::unbounded_channel().0).await
     }
 
     /// The same, which tells the head of each request.
-    async fn server_telling(answers: Vec<&'static str>, told: tokio::sync::mpsc::UnboundedSender<String>) -> String {
+    async fn recording_server(responses: Vec<&'static str>, sender: tokio::sync::mpsc::UnboundedSender<String>) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
-            for answer in answers {
+            for response in responses {
                 let (mut connection, _) = listener.accept().await.unwrap();
                 let mut head = Vec::new();
                 while !head.ends_with(b"\r\n\r\n") {
@@ -318,8 +318,8 @@ mod tests {
                 let head = String::from_utf8(head).unwrap().to_lowercase();
                 let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
                 connection.read_exact(&mut vec![0; length.unwrap_or(0)]).await.unwrap();
-                let _ = told.send(head);
-                connection.write_all(answer.as_bytes()).await.unwrap();
+                let _ = sender.send(head);
+                connection.write_all(response.as_bytes()).await.unwrap();
             }
         });
         format!("http://{address}/api/v1/tenants/acme")
@@ -328,21 +328,21 @@ mod tests {
     const FOUND: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\netag: \"7\"\r\ncontent-length: 3\r\n\r\none";
 
     #[tokio::test]
-    async fn the_server_says_when_a_read_is_repeated() {
+    async fn read_retry_honors_retry_after() {
         let busy = "HTTP/1.1 503 Busy\r\nconnection: close\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&server(vec![busy, FOUND]).await, "t").unwrap();
-        let begun = Instant::now();
-        let item = client.repeating(Duration::from_secs(20)).get("a").await.unwrap();
+        let client = Client::new(&mock_server(vec![busy, FOUND]).await, "t").unwrap();
+        let start = Instant::now();
+        let item = client.with_retries(Duration::from_secs(20)).get("a").await.unwrap();
         assert_eq!(item.unwrap().value, "one");
-        assert!(begun.elapsed() >= Duration::from_secs(1), "{:?}", begun.elapsed());
+        assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
     }
 
     #[tokio::test]
-    async fn a_sum_of_unknown_outcome_is_sent_again_with_its_key() {
-        let (told, mut heads) = tokio::sync::mpsc::unbounded_channel();
-        let done = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 49\r\n\r\n{\"key\":\"a\",\"status\":201,\"revision\":7,\"value\":\"1\"}";
-        let client = Client::new(&server_telling(vec!["", done, done], told).await, "t").unwrap();
-        let client = client.repeating(Duration::from_secs(20));
+    async fn add_with_unknown_outcome_is_retried_with_same_idempotency_key() {
+        let (sender, mut heads) = tokio::sync::mpsc::unbounded_channel();
+        let created = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 49\r\n\r\n{\"key\":\"a\",\"status\":201,\"revision\":7,\"value\":\"1\"}";
+        let client = Client::new(&recording_server(vec!["", created, created], sender).await, "t").unwrap();
+        let client = client.with_retries(Duration::from_secs(20));
         assert_eq!(client.add("a", 1).await.unwrap().revision, 7);
         client.add("a", 1).await.unwrap();
         let mut key = async || {
@@ -355,18 +355,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_attempt_without_effect_says_nothing_of_an_earlier_one() {
+    async fn rejected_retry_keeps_earlier_outcome_unknown() {
         let busy = "HTTP/1.1 429 Busy\r\nconnection: close\r\nretry-after: 60\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&server(vec!["", busy]).await, "t").unwrap();
-        let error = client.repeating(Duration::from_secs(20)).add("a", 1).await.unwrap_err();
+        let client = Client::new(&mock_server(vec!["", busy]).await, "t").unwrap();
+        let error = client.with_retries(Duration::from_secs(20)).add("a", 1).await.unwrap_err();
         assert_eq!(error.outcome(), Outcome::Unknown, "{error:?}");
     }
 
     #[tokio::test]
-    async fn a_read_ends_when_the_server_names_a_time_after_the_deadline() {
+    async fn read_fails_if_retry_after_exceeds_deadline() {
         let busy = "HTTP/1.1 503 Busy\r\nconnection: close\r\nretry-after: 18446744073709551615\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&server(vec![busy, FOUND]).await, "t").unwrap();
-        let answer = client.repeating(Duration::from_secs(20)).get("a").await;
-        assert!(matches!(answer, Err(Error::Unexpected { status: 503, .. })), "{answer:?}");
+        let client = Client::new(&mock_server(vec![busy, FOUND]).await, "t").unwrap();
+        let response = client.with_retries(Duration::from_secs(20)).get("a").await;
+        assert!(matches!(response, Err(Error::Unexpected { status: 503, .. })), "{response:?}");
     }
 }

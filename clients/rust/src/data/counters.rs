@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use kvfleet_api::{batch::Done, record::Ack};
+use kvfleet_api::{batch::OperationResult, record::Ack};
 use reqwest::Method;
 use serde::Serialize;
 
 use super::{
     client::{Client, Effect},
     error::Error,
-    records::{acknowledged, conditional, dated, milliseconds},
+    records::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
 /// How a counter is added to; the default has no bounds.
@@ -31,7 +31,7 @@ pub struct AddOptions {
 
 /// A counter after an addition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct CounterValue {
     /// What it has now.
     pub value: i64,
     /// Its revision.
@@ -39,7 +39,7 @@ pub struct Counted {
 }
 
 #[derive(Serialize)]
-struct Sum {
+struct AddRequest {
     add: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     min: Option<i64>,
@@ -54,7 +54,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Refused`] with the server's problem: `kind-mismatch` where there is another record.
-    pub async fn add(&self, key: &str, amount: i64) -> Result<Counted, Error> {
+    pub async fn add(&self, key: &str, amount: i64) -> Result<CounterValue, Error> {
         self.add_with(key, amount, &AddOptions::default()).await
     }
 
@@ -62,26 +62,26 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::add`], and `out-of-bounds`.
-    pub async fn add_with(&self, key: &str, amount: i64, options: &AddOptions) -> Result<Counted, Error> {
-        let sum = Sum {
+    pub async fn add_with(&self, key: &str, amount: i64, options: &AddOptions) -> Result<CounterValue, Error> {
+        let body = AddRequest {
             add: amount,
             min: options.min,
             max: options.max,
-            ttl: options.ttl.map(milliseconds),
+            ttl: options.ttl.map(format_millis),
         };
-        let request = dated(
-            conditional(self.keyed(Method::POST, "counters", key), options.if_revision),
+        let request = with_timestamp(
+            with_condition(self.key_request(Method::POST, "counters", key), options.if_revision),
             options.timestamp,
         );
-        let response = self.send(Effect::Once, acknowledged(request.json(&sum), options.ack)).await?;
+        let response = self.send(Effect::Idempotent, with_ack(request.json(&body), options.ack)).await?;
         let status = response.status().as_u16();
-        let done: Done = response.json().await?;
-        let value = done.value.as_deref().and_then(|digits| digits.parse().ok());
-        match (value, done.revision) {
-            (Some(value), Some(revision)) => Ok(Counted { value, revision }),
+        let result: OperationResult = response.json().await?;
+        let value = result.value.as_deref().and_then(|digits| digits.parse().ok());
+        match (value, result.revision) {
+            (Some(value), Some(revision)) => Ok(CounterValue { value, revision }),
             _ => Err(Error::Unexpected {
                 status,
-                body: format!("{done:?}"),
+                body: format!("{result:?}"),
             }),
         }
     }

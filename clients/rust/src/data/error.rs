@@ -5,7 +5,7 @@ use kvfleet_api::{Problem, error::Outcome};
 use crate::tls::TlsError;
 
 /// What a person must know before they repeat a write.
-const DOUBT: &str = "; a write may have taken effect: read before you repeat it";
+const OUTCOME_HINT: &str = "; a write may have taken effect: read before you repeat it";
 
 /// Why a call gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +14,7 @@ pub enum Error {
     #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]
     Endpoint(String),
     /// The server refused.
-    #[error("{} ({}){}", .0.detail, .0.code_text(), doubt(.0))]
+    #[error("{} ({}){}", .0.detail, .0.code_text(), outcome_hint(.0))]
     Refused(Box<Problem>),
     /// An answer that is no kvfleet answer: a proxy's, perhaps.
     #[error("unexpected answer {status}: {body}")]
@@ -31,7 +31,7 @@ pub enum Error {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The connection failed; a write may or may not have taken effect, unless the connection was never made.
-    #[error("the request to the server failed{}", if never_sent(.0) { "" } else { DOUBT })]
+    #[error("the request to the server failed{}", if never_sent(.0) { "" } else { OUTCOME_HINT })]
     Transport(#[from] reqwest::Error),
 }
 
@@ -61,12 +61,12 @@ impl Error {
     }
 
     /// Whether the server has judged the change itself, and not only refused to look at it.
-    pub(super) fn is_verdict(&self) -> bool {
+    pub(super) fn is_definitive(&self) -> bool {
         matches!(self, Error::Refused(problem) if !problem.retryable && !matches!(problem.status, 401 | 403))
     }
 
     /// Whether a read that failed in this way may find an answer soon.
-    pub(super) fn ends_a_read_for_now(&self) -> bool {
+    pub(super) fn is_transient(&self) -> bool {
         match self {
             Error::Endpoint(_) | Error::Tls(_) => false,
             Error::Refused(problem) => matches!(problem.status, 429 | 503),
@@ -82,9 +82,9 @@ fn never_sent(error: &reqwest::Error) -> bool {
 }
 
 /// Without it, the write had no effect, or stands and waits for members that are late.
-fn doubt(problem: &Problem) -> &'static str {
+fn outcome_hint(problem: &Problem) -> &'static str {
     match (problem.outcome, problem.current_revision) {
-        (Some(Outcome::Unknown), None) => DOUBT,
+        (Some(Outcome::Unknown), None) => OUTCOME_HINT,
         _ => "",
     }
 }

@@ -6,13 +6,13 @@ use kvfleet_api::header;
 use reqwest::{RequestBuilder, Response};
 
 use super::{
-    client::{Client, Effect, stated},
+    client::{Client, Effect, header_str},
     error::Error,
 };
 
 /// Parses a header that the result of the call depends on.
 pub(super) fn required<T>(response: &Response, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, Error> {
-    let text = stated(response, name);
+    let text = header_str(response, name);
     text.and_then(parse).ok_or_else(|| {
         let found = text.map_or("missing".to_owned(), |text| format!("`{text:.60}`"));
         Error::Unexpected {
@@ -23,7 +23,7 @@ pub(super) fn required<T>(response: &Response, name: &str, parse: impl FnOnce(&s
 }
 
 /// Returns the revision in `KV-Revision`.
-pub(super) fn stated_revision(response: &Response) -> Result<u64, Error> {
+pub(super) fn response_revision(response: &Response) -> Result<u64, Error> {
     required(response, header::REVISION, |text| text.parse().ok())
 }
 
@@ -73,6 +73,6 @@ fn is_plain(name: &str, text: &str) -> bool {
 /// Names that differ only in case both stay, so that the server refuses them.
 fn json_object(meta: &BTreeMap<String, String>) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\x7f', r"\u007f");
-    let member = |(name, text): (&String, &String)| format!("{}:{}", quoted(&name.to_ascii_lowercase()), quoted(text));
-    format!("{{{}}}", meta.iter().map(member).collect::<Vec<_>>().join(","))
+    let field = |(name, text): (&String, &String)| format!("{}:{}", quoted(&name.to_ascii_lowercase()), quoted(text));
+    format!("{{{}}}", meta.iter().map(field).collect::<Vec<_>>().join(","))
 }

@@ -11,7 +11,7 @@ use super::{
     client::{Client, Effect},
     error::Error,
     operation::End,
-    records::{acknowledged, conditional, dated, milliseconds},
+    records::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
 /// How a list is changed; the default changes its tail, whatever is there.
@@ -45,7 +45,7 @@ pub struct ChangedList {
 }
 
 #[derive(Serialize)]
-struct Change<'a> {
+struct ListRequest<'a> {
     op: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<&'a [&'a str]>,
@@ -99,18 +99,18 @@ impl Client {
         count: Option<u32>,
         options: &ListOptions,
     ) -> Result<ChangedList, Error> {
-        let change = Change {
+        let body = ListRequest {
             op,
             values,
             count,
             end: options.end,
-            ttl: options.ttl.map(milliseconds),
+            ttl: options.ttl.map(format_millis),
         };
-        let request = dated(
-            conditional(self.keyed(Method::POST, "lists", key), options.if_revision),
+        let request = with_timestamp(
+            with_condition(self.key_request(Method::POST, "lists", key), options.if_revision),
             options.timestamp,
         );
-        let response = self.send(Effect::Once, acknowledged(request.json(&change), options.ack)).await?;
+        let response = self.send(Effect::Idempotent, with_ack(request.json(&body), options.ack)).await?;
         Ok(response.json().await?)
     }
 }

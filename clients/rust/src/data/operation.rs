@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::records::{PutOptions, milliseconds};
+use super::records::{PutOptions, format_millis};
 
 /// A value in a JSON body. Text makes a record of the kind string, JSON one of the kind json, bytes one of the kind bytes.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,7 +51,7 @@ impl From<Vec<u8>> for Value {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Verb {
+enum OpKind {
     Put,
     Create,
     Update,
@@ -82,7 +82,7 @@ enum Condition {
 /// One operation of a batch or a transaction. The server refuses what does not belong to it, such as a value for a deletion.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Operation {
-    op: Verb,
+    op: OpKind,
     key: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<serde_json::Value>,
@@ -115,7 +115,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    fn new(op: Verb, key: impl Into<String>) -> Self {
+    fn new(op: OpKind, key: impl Into<String>) -> Self {
         Operation {
             op,
             key: key.into(),
@@ -138,34 +138,34 @@ impl Operation {
 
     /// Writes a record, whatever is there.
     pub fn put(key: impl Into<String>, value: impl Into<Value>) -> Self {
-        Operation::new(Verb::Put, key).value(value)
+        Operation::new(OpKind::Put, key).value(value)
     }
 
     /// Writes a record where there is none.
     pub fn create(key: impl Into<String>, value: impl Into<Value>) -> Self {
-        Operation::new(Verb::Create, key).value(value)
+        Operation::new(OpKind::Create, key).value(value)
     }
 
     /// Changes a record that is there, by what is named after this: its value, metadata or time to live.
     pub fn update(key: impl Into<String>) -> Self {
-        Operation::new(Verb::Update, key)
+        Operation::new(OpKind::Update, key)
     }
 
     /// Deletes a record, if it is there.
     pub fn delete(key: impl Into<String>) -> Self {
-        Operation::new(Verb::Delete, key)
+        Operation::new(OpKind::Delete, key)
     }
 
     /// Adds to a counter.
     pub fn add(key: impl Into<String>, amount: i64) -> Self {
-        let mut operation = Operation::new(Verb::Add, key);
+        let mut operation = Operation::new(OpKind::Add, key);
         operation.add = Some(amount);
         operation
     }
 
     /// Adds elements to a list, one after the other.
     pub fn push(key: impl Into<String>, end: End, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        let mut operation = Operation::new(Verb::Push, key);
+        let mut operation = Operation::new(OpKind::Push, key);
         operation.values = Some(values.into_iter().map(Into::into).collect());
         operation.end = Some(end);
         operation
@@ -173,7 +173,7 @@ impl Operation {
 
     /// Takes up to so many elements off a list, one after the other.
     pub fn pop(key: impl Into<String>, end: End, count: u32) -> Self {
-        let mut operation = Operation::new(Verb::Pop, key);
+        let mut operation = Operation::new(OpKind::Pop, key);
         operation.count = Some(count);
         operation.end = Some(end);
         operation
@@ -207,7 +207,7 @@ impl Operation {
     /// The record lives so long; zero = no expiry.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl = Some(milliseconds(ttl));
+        self.ttl = Some(format_millis(ttl));
         self
     }
 
@@ -247,10 +247,10 @@ impl Operation {
     }
 
     /// As the options of a call of its own say, all but when it is acknowledged.
-    pub(super) fn with(mut self, options: &PutOptions) -> Self {
+    pub(super) fn with_options(mut self, options: &PutOptions) -> Self {
         self.content_type = options.content_type.clone();
         self.meta = options.meta.clone();
-        self.ttl = options.ttl.map(milliseconds);
+        self.ttl = options.ttl.map(format_millis);
         self.condition = options.if_revision.map(Condition::Revision);
         self.timestamp = options.timestamp;
         self
@@ -301,12 +301,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_and_checks_are_what_the_server_reads() {
+    fn operations_and_checks_serialize_to_wire_format() {
         let put = Operation::put("a", "1")
             .ttl(Duration::from_secs(90))
             .meta("owner", "ann")
             .if_revision(0);
-        for (sent, wanted) in [
+        for (operation, expected) in [
             (
                 put,
                 json!({"op": "put", "key": "a", "value": "1", "ttl": "90000ms", "meta": {"owner": "ann"}, "if": {"revision": 0}}),
@@ -328,7 +328,7 @@ mod tests {
                 json!({"op": "add", "key": "a", "add": -1, "min": 0}),
             ),
         ] {
-            assert_eq!(serde_json::to_value(&sent).unwrap(), wanted, "{sent:?}");
+            assert_eq!(serde_json::to_value(&operation).unwrap(), expected, "{operation:?}");
         }
         assert_eq!(
             serde_json::to_value(Check::absent("a")).unwrap(),

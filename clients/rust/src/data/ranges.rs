@@ -37,12 +37,12 @@ impl Client {
         self.delete_keys(("all", "true")).await
     }
 
-    async fn delete_keys(&self, which: (&str, &str)) -> Result<RangeDeletion, Error> {
-        let request = self.tenants(Method::DELETE, "keys").query(&[which]);
-        let done: RangeDeleted = self.send(Effect::Write, request).await?.json().await?;
+    async fn delete_keys(&self, selector: (&str, &str)) -> Result<RangeDeletion, Error> {
+        let request = self.request(Method::DELETE, "keys").query(&[selector]);
+        let result: RangeDeleted = self.send(Effect::Write, request).await?.json().await?;
         Ok(RangeDeletion {
-            deleted: done.deleted,
-            revision: done.revision,
+            deleted: result.deleted,
+            revision: result.revision,
         })
     }
 
@@ -52,12 +52,12 @@ impl Client {
     /// [`Error::Refused`] with the server's problem.
     pub async fn would_delete(&self, prefix: &str) -> Result<u64, Error> {
         let query = [("prefix", prefix), ("dry_run", "true")];
-        let response = self.send(Effect::Read, self.tenants(Method::DELETE, "keys").query(&query)).await?;
+        let response = self.send(Effect::Read, self.request(Method::DELETE, "keys").query(&query)).await?;
         let status = response.status().as_u16();
-        let counted: RangeDeleted = response.json().await?;
-        counted.would_delete.ok_or_else(|| Error::Unexpected {
+        let result: RangeDeleted = response.json().await?;
+        result.would_delete.ok_or_else(|| Error::Unexpected {
             status,
-            body: format!("{counted:?}"),
+            body: format!("{result:?}"),
         })
     }
 
@@ -66,7 +66,7 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the server's problem.
     pub async fn left_to_delete(&self, revision: u64) -> Result<RangeLeft, Error> {
-        let request = self.tenants(Method::GET, &format!("deletions/{revision}"));
+        let request = self.request(Method::GET, &format!("deletions/{revision}"));
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 }

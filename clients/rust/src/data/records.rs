@@ -10,11 +10,11 @@ use kvfleet_api::{
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 
 use super::{
-    client::{Client, Effect, stated},
+    client::{Client, Effect, header_str},
     error::Error,
-    headers::{record_revision, required, stated_revision},
+    headers::{record_revision, required, response_revision},
     operation::{Operation, Value},
-    pages::Record,
+    scan::Record,
 };
 
 /// How a record is written; the default writes with the tenant's TTL, whatever is there.
@@ -63,11 +63,11 @@ impl From<Ack> for DeleteOptions {
 
 impl PutOptions {
     /// All but the media type and the metadata.
-    fn on(&self, mut request: RequestBuilder) -> RequestBuilder {
+    fn apply(&self, mut request: RequestBuilder) -> RequestBuilder {
         if let Some(ttl) = self.ttl {
-            request = request.query(&[("ttl", milliseconds(ttl))]);
+            request = request.query(&[("ttl", format_millis(ttl))]);
         }
-        acknowledged(dated(conditional(request, self.if_revision), self.timestamp), self.ack)
+        with_ack(with_timestamp(with_condition(request, self.if_revision), self.timestamp), self.ack)
     }
 }
 
@@ -82,10 +82,10 @@ pub struct GetOptions {
 
 impl GetOptions {
     pub(super) fn query(&self) -> Vec<(&'static str, String)> {
-        let named = self.consistency != Consistency::Linearizable;
-        let name = named.then(|| ("consistency", self.consistency.as_str().to_owned()));
+        let is_explicit = self.consistency != Consistency::Linearizable;
+        let name = is_explicit.then(|| ("consistency", self.consistency.as_str().to_owned()));
         let bound = match self.consistency {
-            Consistency::Bounded(bound) => Some(("max_staleness", milliseconds(bound))),
+            Consistency::Bounded(bound) => Some(("max_staleness", format_millis(bound))),
             _ => None,
         };
         let revision = self.min_revision.map(|revision| ("min_revision", revision.to_string()));
@@ -143,10 +143,10 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the server's problem: a limit, the quota, a condition.
     pub async fn put(&self, key: &str, value: impl Into<Bytes>, options: &PutOptions) -> Result<Written, Error> {
-        let request = options.on(self.keyed(Method::PUT, "keys", key).body(value.into()));
+        let request = options.apply(self.key_request(Method::PUT, "keys", key).body(value.into()));
         let media_type = options.content_type.as_deref().unwrap_or("application/octet-stream");
         let request = request.header("content-type", media_type);
-        written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
+        parse_written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
     }
 
     /// Writes a record where there is none.
@@ -154,9 +154,9 @@ impl Client {
     /// # Errors
     /// [`Code::KeyExists`] when there is one; otherwise as [`Client::put`].
     pub async fn create(&self, key: &str, value: impl Into<Value>, options: &PutOptions) -> Result<Written, Error> {
-        let envelope = Operation::create(key, value).with(options);
-        let request = acknowledged(self.tenants(Method::POST, "keys").json(&envelope), options.ack);
-        written(&self.send(Effect::Once, request).await?)
+        let envelope = Operation::create(key, value).with_options(options);
+        let request = with_ack(self.request(Method::POST, "keys").json(&envelope), options.ack);
+        parse_written(&self.send(Effect::Idempotent, request).await?)
     }
 
     /// Replaces the value of a record that is there; what `options` does not name stays.
@@ -173,11 +173,11 @@ impl Client {
     /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::Conflict`], [`Code::UnsupportedPatch`]; otherwise as [`Client::put`].
     pub async fn patch(&self, key: &str, patch: &Patch, options: &PutOptions) -> Result<Patched, Error> {
         let send = |header: Option<(&'static str, &str)>, body: Bytes| {
-            let mut request = options.on(self.keyed(Method::PATCH, "keys", key)).body(body);
+            let mut request = options.apply(self.key_request(Method::PATCH, "keys", key)).body(body);
             if let Some((name, text)) = header {
                 request = request.header(name, text);
             }
-            self.send_with_metadata(Effect::Once, request, &options.meta)
+            self.send_with_metadata(Effect::Idempotent, request, &options.meta)
         };
         let typed = |media_type| Some(("content-type", media_type));
         let response = match (patch, options.content_type.as_deref()) {
@@ -194,7 +194,7 @@ impl Client {
             (Patch::Steps(steps), _) => send(typed("application/json-patch+json"), steps.to_string().into()).await?,
         };
         // The record may have changed again: then its entity tag is of a later revision.
-        let revision = stated_revision(&response)?;
+        let revision = response_revision(&response)?;
         let record = match response.status() {
             StatusCode::NO_CONTENT => None,
             _ => Some(response.json().await?),
@@ -215,15 +215,15 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the server's problem: `too-stale` where the member has nothing so fresh.
     pub async fn get_with(&self, key: &str, options: &GetOptions) -> Result<Option<Item>, Error> {
-        let request = self.keyed(Method::GET, "keys", key).query(&options.query());
+        let request = self.key_request(Method::GET, "keys", key).query(&options.query());
         let response = match self.send(Effect::Read, request).await {
             Err(Error::Refused(problem)) if problem.code == Code::KeyNotFound => return Ok(None),
-            answer => answer?,
+            result => result?,
         };
         Ok(Some(Item {
-            content_type: stated(&response, "content-type").map(str::to_owned),
+            content_type: header_str(&response, "content-type").map(str::to_owned),
             revision: record_revision(&response)?,
-            staleness: numbered(&response, header::STALENESS_MS).map(Duration::from_millis),
+            staleness: header_u64(&response, header::STALENESS_MS).map(Duration::from_millis),
             value: response.bytes().await?,
         }))
     }
@@ -242,21 +242,21 @@ impl Client {
     /// [`Error::Refused`] with the server's problem.
     pub async fn delete_with(&self, key: &str, options: impl Into<DeleteOptions>) -> Result<bool, Error> {
         let options = options.into();
-        let request = dated(self.keyed(Method::DELETE, "keys", key), options.timestamp);
-        let request = acknowledged(request, options.ack);
+        let request = with_timestamp(self.key_request(Method::DELETE, "keys", key), options.timestamp);
+        let request = with_ack(request, options.ack);
         let response = self.send(Effect::Write, request).await?;
         required(&response, header::EXISTED, |text| text.parse().ok())
     }
 }
 
 /// A duration as the server reads it.
-pub(super) fn milliseconds(duration: Duration) -> String {
+pub(super) fn format_millis(duration: Duration) -> String {
     // Only zero may become 0, which means no expiry.
     format!("{}ms", duration.as_millis().max(u128::from(!duration.is_zero())))
 }
 
 /// `ack=`, unless it is the server's default.
-pub(super) fn acknowledged(request: RequestBuilder, ack: Ack) -> RequestBuilder {
+pub(super) fn with_ack(request: RequestBuilder, ack: Ack) -> RequestBuilder {
     match ack {
         Ack::Quorum => request,
         Ack::All => request.query(&[("ack", ack.as_str())]),
@@ -264,27 +264,27 @@ pub(super) fn acknowledged(request: RequestBuilder, ack: Ack) -> RequestBuilder 
 }
 
 /// `timestamp=`, if the write has one.
-pub(super) fn dated(request: RequestBuilder, timestamp: Option<u64>) -> RequestBuilder {
+pub(super) fn with_timestamp(request: RequestBuilder, timestamp: Option<u64>) -> RequestBuilder {
     match timestamp {
         Some(timestamp) => request.query(&[("timestamp", timestamp)]),
         None => request,
     }
 }
 
-pub(super) fn conditional(request: RequestBuilder, revision: Option<u64>) -> RequestBuilder {
+pub(super) fn with_condition(request: RequestBuilder, revision: Option<u64>) -> RequestBuilder {
     match revision {
         Some(revision) => request.header(header::IF_REVISION, revision),
         None => request,
     }
 }
 
-fn numbered(response: &Response, name: &str) -> Option<u64> {
-    stated(response, name)?.trim_matches('"').parse().ok()
+fn header_u64(response: &Response, name: &str) -> Option<u64> {
+    header_str(response, name)?.trim_matches('"').parse().ok()
 }
 
-fn written(response: &Response) -> Result<Written, Error> {
+fn parse_written(response: &Response) -> Result<Written, Error> {
     Ok(Written {
-        revision: stated_revision(response).or_else(|_| record_revision(response))?,
+        revision: response_revision(response).or_else(|_| record_revision(response))?,
         created: response.status() == StatusCode::CREATED,
     })
 }

@@ -28,11 +28,11 @@ impl Token {
     }
 
     /// Reads the file again, and returns its token if that differs from the refused one.
-    pub(super) async fn reload(&self, refused: &str) -> Option<Arc<str>> {
+    pub(super) async fn reload(&self, rejected: &str) -> Option<Arc<str>> {
         let bytes = tokio::fs::read(self.file.as_ref()?).await.ok()?;
         let text = kvfleet_units::encoding::decode(&bytes).ok()?;
         let token: Arc<str> = text.trim().into();
-        if token.is_empty() || *token == *refused {
+        if token.is_empty() || *token == *rejected {
             return None;
         }
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&token);

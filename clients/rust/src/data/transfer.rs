@@ -10,29 +10,29 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    client::{Client, Effect, FIRST_PAUSE, LONGEST_PAUSE, accepted},
+    client::{Client, Effect, MAX_BACKOFF, MIN_BACKOFF, check_status},
     error::Error,
-    headers::stated_revision,
+    headers::response_revision,
     operation::Operation,
-    pages::{Envelope, Record},
     records::GetOptions,
+    scan::{Envelope, Record},
 };
 
 /// An export as a whole takes as long as it takes; its next part comes within this time, or it is asked for again.
-const WHOLE: Duration = Duration::from_secs(7 * 24 * 3_600);
-const PART: Duration = Duration::from_secs(30);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the server writes at once: a request of no more is done whole or not at all.
-const RECORDS_AT_ONCE: usize = 500;
+const MAX_IMPORT_RECORDS: usize = 500;
 /// Keeps a request, with its last line, within 1 MiB: one step of the server, and the default body limit of nginx.
-const BYTES_AT_ONCE: usize = (1 << 20) - 64;
+const MAX_IMPORT_BYTES: usize = (1 << 20) - 64;
 
 /// Which records an export has; the default: all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExportOptions {
     /// Only keys that begin so.
     pub prefix: Option<String>,
-    /// From behind this key on: where an earlier export had come ([`Export::reached`]).
+    /// From behind this key on: where an earlier export had come ([`Export::last_key`]).
     pub start_after: Option<String>,
     /// How fresh.
     pub read: GetOptions,
@@ -45,11 +45,11 @@ pub struct Export {
     options: ExportOptions,
     revision: Option<u64>,
     /// None before the first record, and after a failure.
-    answer: Option<Response>,
+    response: Option<Response>,
     /// What has come and was not handed out; before `searched` there is no end of a line.
     buffer: BytesMut,
     searched: usize,
-    is_over: bool,
+    is_finished: bool,
     /// Records of the current response, to compare with the count in its last line.
     received: u64,
     /// The count of a last line that differed from `received`. Resuming after the last key would leave a gap.
@@ -68,7 +68,7 @@ pub struct ExportedRecord {
 
 /// The last line of an export.
 #[derive(Deserialize)]
-struct Last {
+struct EndLine {
     end: bool,
     count: Option<u64>,
     problem: Option<Box<Problem>>,
@@ -81,10 +81,10 @@ impl Client {
             client: self.clone(),
             options,
             revision: None,
-            answer: None,
+            response: None,
             buffer: BytesMut::new(),
             searched: 0,
-            is_over: false,
+            is_finished: false,
             received: 0,
             mismatch: None,
         }
@@ -97,7 +97,7 @@ impl Client {
             on_conflict,
             lines: Vec::new(),
             bytes: 0,
-            done: Imported::default(),
+            progress: Imported::default(),
         }
     }
 }
@@ -121,30 +121,30 @@ impl Export {
     /// As [`Export::next`].
     pub async fn next_with_timestamp(&mut self) -> Result<Option<ExportedRecord>, Error> {
         let mut may_reconnect = true;
-        let end = Instant::now() + self.client.patience();
-        let mut pause = FIRST_PAUSE;
+        let deadline = Instant::now() + self.client.retry_timeout();
+        let mut backoff = MIN_BACKOFF;
         loop {
             let error = match self.read().await {
                 Ok(next) => return Ok(next),
                 Err(error) => error,
             };
-            self.answer = None;
+            self.response = None;
             self.buffer.clear();
             self.searched = 0;
             // The token may have expired during the response. A new request reads the token file again.
             if matches!(&error, Error::Refused(problem) if problem.status == 401) && std::mem::take(&mut may_reconnect) {
                 continue;
             }
-            if !error.ends_a_read_for_now() || pause >= end.saturating_duration_since(Instant::now()) {
+            if !error.is_transient() || backoff >= deadline.saturating_duration_since(Instant::now()) {
                 return Err(error);
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
     /// The key of the last record that was handed out: where another export would go on.
-    pub fn reached(&self) -> Option<&str> {
+    pub fn last_key(&self) -> Option<&str> {
         self.options.start_after.as_deref()
     }
 
@@ -155,36 +155,36 @@ impl Export {
 
     async fn read(&mut self) -> Result<Option<ExportedRecord>, Error> {
         self.check_count()?;
-        while !self.is_over {
-            if let Some(line) = self.line() {
-                return self.take(&line);
+        while !self.is_finished {
+            if let Some(line) = self.next_line() {
+                return self.parse_line(&line);
             }
-            let answer = match &mut self.answer {
-                Some(answer) => answer,
+            let response = match &mut self.response {
+                Some(response) => response,
                 none => {
-                    let answer = ask(&self.client, &self.options).await?;
+                    let response = open_export(&self.client, &self.options).await?;
                     if self.revision.is_none() {
-                        self.revision = Some(stated_revision(&answer)?);
+                        self.revision = Some(response_revision(&response)?);
                     }
                     self.received = 0;
-                    none.insert(answer)
+                    none.insert(response)
                 }
             };
-            match timeout(PART, answer.chunk()).await {
-                Ok(part) => self.buffer.extend_from_slice(&part?.ok_or(Error::BrokenOff)?),
+            match timeout(CHUNK_TIMEOUT, response.chunk()).await {
+                Ok(chunk) => self.buffer.extend_from_slice(&chunk?.ok_or(Error::BrokenOff)?),
                 Err(_) => return Err(Error::BrokenOff),
             }
         }
         Ok(None)
     }
 
-    fn line(&mut self) -> Option<Bytes> {
+    fn next_line(&mut self) -> Option<Bytes> {
         let rest = self.buffer.get(self.searched..).unwrap_or_default();
-        let Some(at) = rest.iter().position(|byte| *byte == b'\n') else {
+        let Some(index) = rest.iter().position(|byte| *byte == b'\n') else {
             self.searched = self.buffer.len();
             return None;
         };
-        let line = self.buffer.split_to(self.searched + at + 1);
+        let line = self.buffer.split_to(self.searched + index + 1);
         self.searched = 0;
         Some(line.freeze())
     }
@@ -198,7 +198,7 @@ impl Export {
         })
     }
 
-    fn take(&mut self, line: &[u8]) -> Result<Option<ExportedRecord>, Error> {
+    fn parse_line(&mut self, line: &[u8]) -> Result<Option<ExportedRecord>, Error> {
         if let Ok(mut envelope) = serde_json::from_slice::<Envelope>(line)
             && let (timestamp, Ok(record)) = (envelope.timestamp.take(), Record::try_from(envelope))
         {
@@ -207,18 +207,18 @@ impl Export {
             return Ok(Some(ExportedRecord { record, timestamp }));
         }
         match serde_json::from_slice(line) {
-            Ok(Last {
+            Ok(EndLine {
                 end: true,
                 count: Some(count),
                 ..
             }) => {
                 self.mismatch = Some(count).filter(|count| *count != self.received);
                 self.check_count()?;
-                self.is_over = true;
-                self.answer = None;
+                self.is_finished = true;
+                self.response = None;
                 Ok(None)
             }
-            Ok(Last {
+            Ok(EndLine {
                 problem: Some(problem), ..
             }) => Err(Error::Refused(problem)),
             Ok(_) | Err(_) => Err(Error::Unexpected {
@@ -229,13 +229,15 @@ impl Export {
     }
 }
 
-async fn ask(client: &Client, options: &ExportOptions) -> Result<Response, Error> {
-    let texts = [("prefix", &options.prefix), ("start_after", &options.start_after)];
-    let texts = texts.into_iter().filter_map(|(name, text)| Some((name, text.clone()?)));
-    let query: Vec<_> = texts.chain(options.read.query()).collect();
-    let request = client.tenants(Method::GET, "export").query(&query).timeout(WHOLE);
-    let answer = timeout(PART, client.execute(request)).await.map_err(|_| Error::BrokenOff)?;
-    accepted(answer?).await
+async fn open_export(client: &Client, options: &ExportOptions) -> Result<Response, Error> {
+    let strings = [("prefix", &options.prefix), ("start_after", &options.start_after)];
+    let strings = strings.into_iter().filter_map(|(name, text)| Some((name, text.clone()?)));
+    let query: Vec<_> = strings.chain(options.read.query()).collect();
+    let request = client.request(Method::GET, "export").query(&query).timeout(EXPORT_TIMEOUT);
+    let response = timeout(CHUNK_TIMEOUT, client.execute(request))
+        .await
+        .map_err(|_| Error::BrokenOff)?;
+    check_status(response?).await
 }
 
 /// What an import does about a key that is there.
@@ -291,7 +293,7 @@ pub struct Import {
     /// Lines that wait to be written, and the sum of their lengths.
     lines: Vec<String>,
     bytes: usize,
-    done: Imported,
+    progress: Imported,
 }
 
 /// A record on its way into an import: an [`ExportedRecord`], or [`Operation::put`]. A plain [`Record`] is written without a timestamp.
@@ -315,8 +317,8 @@ impl From<Record> for NewRecord {
 impl From<ExportedRecord> for NewRecord {
     fn from(ExportedRecord { record, timestamp }: ExportedRecord) -> Self {
         let NewRecord(mut line) = record.into();
-        if let (Some(members), Some(timestamp)) = (line.as_object_mut(), timestamp) {
-            members.insert("timestamp".to_owned(), timestamp.into());
+        if let (Some(fields), Some(timestamp)) = (line.as_object_mut(), timestamp) {
+            fields.insert("timestamp".to_owned(), timestamp.into());
         }
         NewRecord(line)
     }
@@ -327,9 +329,9 @@ impl From<Operation> for NewRecord {
         let mut line = serde_json::json!(operation);
         // The server refuses any other.
         if line.get("op").is_some_and(|op| op == "put")
-            && let Some(members) = line.as_object_mut()
+            && let Some(fields) = line.as_object_mut()
         {
-            members.remove("op");
+            fields.remove("op");
         }
         NewRecord(line)
     }
@@ -346,7 +348,7 @@ impl Import {
         let line = format!("{line}\n");
         self.bytes += line.len();
         self.lines.push(line);
-        while self.lines.len() >= RECORDS_AT_ONCE || self.bytes > BYTES_AT_ONCE {
+        while self.lines.len() >= MAX_IMPORT_RECORDS || self.bytes > MAX_IMPORT_BYTES {
             self.write().await?;
         }
         Ok(())
@@ -375,8 +377,8 @@ impl Import {
     }
 
     /// What has been written so far.
-    pub fn done(&self) -> Imported {
-        self.done
+    pub fn progress(&self) -> Imported {
+        self.progress
     }
 
     /// Writes the last records.
@@ -387,14 +389,14 @@ impl Import {
         while !self.lines.is_empty() {
             self.write().await?;
         }
-        Ok(self.done)
+        Ok(self.progress)
     }
 
     /// Writes the first lines that fit one request. A line above the size limit gets a request of its own.
     async fn write(&mut self) -> Result<(), Error> {
         let (mut body, mut count) = (String::new(), 0);
-        for line in self.lines.iter().take(RECORDS_AT_ONCE) {
-            if count > 0 && body.len() + line.len() > BYTES_AT_ONCE {
+        for line in self.lines.iter().take(MAX_IMPORT_RECORDS) {
+            if count > 0 && body.len() + line.len() > MAX_IMPORT_BYTES {
                 break;
             }
             body.push_str(line);
@@ -403,7 +405,7 @@ impl Import {
         let bytes = body.len();
         // The server refuses a request whose count differs from the lines that arrived.
         body.push_str(&format!("{{\"end\":true,\"count\":{count}}}\n"));
-        let request = self.client.tenants(Method::POST, "import");
+        let request = self.client.request(Method::POST, "import");
         let request = request
             .query(&[("on_conflict", self.on_conflict.as_str())])
             .header(CONTENT_TYPE, "application/x-ndjson")
@@ -417,10 +419,10 @@ impl Import {
         }
         self.lines.drain(..count);
         self.bytes -= bytes;
-        self.done = Imported {
-            imported: self.done.imported + written.imported,
-            skipped: self.done.skipped + written.skipped,
-            revision: self.done.revision.max(written.revision),
+        self.progress = Imported {
+            imported: self.progress.imported + written.imported,
+            skipped: self.progress.skipped + written.skipped,
+            revision: self.progress.revision.max(written.revision),
         };
         Ok(())
     }
@@ -440,11 +442,11 @@ mod tests {
     }
 
     /// Gives each connection the next of these bodies, all of which say to be longer than they are; the queries that came.
-    async fn broken(bodies: Vec<String>) -> (Client, tokio::task::JoinHandle<Vec<String>>) {
+    async fn truncating_server(bodies: Vec<String>) -> (Client, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let serve = async move {
-            let mut asked = Vec::new();
+            let mut queries = Vec::new();
             for body in bodies {
                 let (mut connection, _) = listener.accept().await.unwrap();
                 let mut head = Vec::new();
@@ -452,40 +454,42 @@ mod tests {
                     head.push(connection.read_u8().await.unwrap());
                 }
                 let head = String::from_utf8(head).unwrap();
-                asked.push(head.split(' ').nth(1).unwrap().rsplit('/').next().unwrap().to_owned());
-                let answer = format!(
+                queries.push(head.split(' ').nth(1).unwrap().rsplit('/').next().unwrap().to_owned());
+                let response = format!(
                     "HTTP/1.1 200 OK\r\nkv-revision: {}\r\ncontent-length: 9999\r\n\r\n{body}",
-                    asked.len()
+                    queries.len()
                 );
-                connection.write_all(answer.as_bytes()).await.unwrap();
+                connection.write_all(response.as_bytes()).await.unwrap();
             }
-            asked
+            queries
         };
         let client = Client::new(&format!("http://{address}/api/v1/tenants/acme"), "t").unwrap();
         (client, tokio::spawn(serve))
     }
 
     #[tokio::test]
-    async fn an_export_goes_on_where_it_broke() {
+    async fn export_resumes_after_interruption() {
         let last = "{\"end\":true,\"count\":1,\"revision\":3}\n";
         let half = &line("c")[..20];
-        let (client, asked) = broken(vec![line("a") + &line("b") + half, String::new(), line("c") + last]).await;
-        let mut export = client.repeating(Duration::from_secs(20)).export_records(ExportOptions::default());
+        let (client, queries) = truncating_server(vec![line("a") + &line("b") + half, String::new(), line("c") + last]).await;
+        let mut export = client
+            .with_retries(Duration::from_secs(20))
+            .export_records(ExportOptions::default());
         for key in ["a", "b", "c"] {
             let record = export.next().await.unwrap().unwrap();
             assert_eq!(
-                (record.key.as_str(), export.reached(), export.revision()),
+                (record.key.as_str(), export.last_key(), export.revision()),
                 (key, Some(key), Some(1))
             );
         }
         assert_eq!(export.next().await.unwrap(), None);
         assert_eq!(export.next().await.unwrap(), None);
-        assert_eq!(asked.await.unwrap(), ["export", "export?start_after=b", "export?start_after=b"]);
+        assert_eq!(queries.await.unwrap(), ["export", "export?start_after=b", "export?start_after=b"]);
     }
 
     #[tokio::test]
-    async fn an_export_that_may_not_repeat_goes_on_when_it_is_asked_to() {
-        let (client, _asked) = broken(vec![line("a"), line("b")]).await;
+    async fn export_without_retries_resumes_on_next_call() {
+        let (client, _queries) = truncating_server(vec![line("a"), line("b")]).await;
         let mut export = client.export_records(ExportOptions::default());
         assert_eq!(export.next().await.unwrap().unwrap().key, "a");
         assert!(export.next().await.unwrap_err().is_retryable());
@@ -493,14 +497,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_travels_as_it_is() {
+    fn import_line_preserves_record() {
         let record: Record = serde_json::from_str(&line("a")).unwrap();
-        let NewRecord(sent) = record.into();
+        let NewRecord(json) = record.into();
         assert_eq!(
-            (&sent["key"], &sent["value_base64"], &sent["kind"]),
+            (&json["key"], &json["value_base64"], &json["kind"]),
             (&"a".into(), &"eA==".into(), &"string".into())
         );
-        let NewRecord(sent) = Operation::put("a", "x").into();
-        assert_eq!(sent, serde_json::json!({"key": "a", "value": "x"}));
+        let NewRecord(json) = Operation::put("a", "x").into();
+        assert_eq!(json, serde_json::json!({"key": "a", "value": "x"}));
     }
 }

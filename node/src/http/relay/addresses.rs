@@ -2,21 +2,21 @@
 //! without a word to the members that run. Absent: trust in a name: certificate and greeting say who answers.
 
 /// No shard has more members.
-const MOST_MEMBERS: u32 = 7;
+const MAX_MEMBERS: u32 = 7;
 
 /// The data ports that the members of a shard may have, as `host:port`, in the order in which they are tried.
-pub type Addresses = Box<dyn Fn(u32) -> Vec<String> + Send + Sync>;
+pub type ShardAddresses = Box<dyn Fn(u32) -> Vec<String> + Send + Sync>;
 
 /// For a member that is advertised as `<cluster>-s<shard>-<ordinal>.<domain>:<port>`; none for any other.
-pub fn beside(advertised: &str, own_shard: u32, data_port: u16) -> Option<Addresses> {
+pub fn derive_addresses(advertised: &str, own_shard: u32, data_port: u16) -> Option<ShardAddresses> {
     let (host, _) = advertised.rsplit_once(':')?;
     let (pod, domain) = host.split_once('.')?;
-    let (set, own) = pod.rsplit_once('-')?;
-    let own: u32 = own.parse().ok()?;
-    let (cluster, domain) = (set.strip_suffix(&format!("-s{own_shard}"))?.to_owned(), domain.to_owned());
+    let (stateful_set, own_ordinal) = pod.rsplit_once('-')?;
+    let own_ordinal: u32 = own_ordinal.parse().ok()?;
+    let (cluster, domain) = (stateful_set.strip_suffix(&format!("-s{own_shard}"))?.to_owned(), domain.to_owned());
     Some(Box::new(move |shard| {
         // Each member turns to its counterpart first, which spreads the load as the Service has spread it.
-        let ordinals = std::iter::once(own).chain((0..MOST_MEMBERS).filter(|ordinal| *ordinal != own));
+        let ordinals = std::iter::once(own_ordinal).chain((0..MAX_MEMBERS).filter(|ordinal| *ordinal != own_ordinal));
         ordinals
             .map(|ordinal| format!("{cluster}-s{shard}-{ordinal}.{domain}:{data_port}"))
             .collect()
@@ -28,15 +28,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_shards_are_found_by_the_own_name() {
-        let found = beside("a-s1-s1-2.a-s1-peers.ns.svc:7400", 1, 8080).unwrap()(12);
+    fn addresses_are_derived_from_the_advertised_name() {
+        let addresses = derive_addresses("a-s1-s1-2.a-s1-peers.ns.svc:7400", 1, 8080).unwrap()(12);
         assert_eq!(
-            found[..2],
+            addresses[..2],
             ["a-s1-s12-2.a-s1-peers.ns.svc:8080", "a-s1-s12-0.a-s1-peers.ns.svc:8080"]
         );
-        assert_eq!(found.len(), 7);
+        assert_eq!(addresses.len(), 7);
         for other in ["127.0.0.1:7400", "[::1]:7400", "db-1.example:7400", "a-s0-2.example:7400"] {
-            assert!(beside(other, 1, 8080).is_none(), "{other}");
+            assert!(derive_addresses(other, 1, 8080).is_none(), "{other}");
         }
     }
 }

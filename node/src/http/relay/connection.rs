@@ -15,14 +15,14 @@ use tokio_rustls::TlsConnector;
 use crate::net::tls::TlsDirectory;
 
 /// What is buffered in each direction. The head of an answer fits.
-const BUFFER: usize = 64 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 /// A record's metadata, 8 KiB at most, is a header for each entry.
-const HEADERS: usize = 4 << 10;
+const MAX_HEADERS: usize = 4 << 10;
 /// One TLS record.
-const RECORD: usize = 16 << 10;
+const TLS_RECORD_BYTES: usize = 16 << 10;
 
 /// The path at which only a member of this shard answers, and only to members.
-pub(super) fn greeting(shard: u32) -> String {
+pub(super) fn probe_path(shard: u32) -> String {
     format!("/shards/{shard}")
 }
 
@@ -41,17 +41,17 @@ impl Connection {
         // The verifier looks at the URI in the certificate, not at this name.
         let name = ServerName::try_from("member.kvfleet.invalid").map_err(io::Error::other)?;
         let mut stream = TlsConnector::from(tls.client()).connect(name, tcp).await?;
-        stream.get_mut().1.set_buffer_limit(Some(RECORD));
+        stream.get_mut().1.set_buffer_limit(Some(TLS_RECORD_BYTES));
         let mut builder = Builder::new();
-        builder.max_buf_size(BUFFER).max_headers(HEADERS);
-        let (sender, driving) = builder.handshake(TokioIo::new(Box::new(stream))).await.map_err(io::Error::other)?;
-        let task = tokio::spawn(driving).abort_handle();
+        builder.max_buf_size(BUFFER_BYTES).max_headers(MAX_HEADERS);
+        let (sender, driver) = builder.handshake(TokioIo::new(Box::new(stream))).await.map_err(io::Error::other)?;
+        let task = tokio::spawn(driver).abort_handle();
         Ok(Connection { sender, address, task })
     }
 
     /// Whether the member is ready; an error unless it is one of this shard.
-    pub(super) async fn greet(&mut self, shard: u32) -> io::Result<bool> {
-        let request = Request::get(greeting(shard)).body(Body::empty()).map_err(io::Error::other)?;
+    pub(super) async fn probe(&mut self, shard: u32) -> io::Result<bool> {
+        let request = Request::get(probe_path(shard)).body(Body::empty()).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;
         match self.sender.send_request(request).await.map_err(io::Error::other)?.status() {
             StatusCode::NO_CONTENT => Ok(true),

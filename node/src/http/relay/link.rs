@@ -20,43 +20,43 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{addresses::Addresses, connection::Connection};
-use crate::{logging::Sample, net::tls::TlsDirectory};
+use super::{addresses::ShardAddresses, connection::Connection};
+use crate::{logging::LogSampler, net::tls::TlsDirectory};
 
 /// How long a member may take for a connection and a greeting.
-const ANSWER: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The head start of each address before the next (RFC 8305).
-const STAGGER: Duration = Duration::from_millis(100);
+const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
 /// The period of the health check, and how long a search without result holds.
-const CHECK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A member that is silent for this long is lost.
-const SILENT: Duration = Duration::from_secs(4);
+const LOST_TIMEOUT: Duration = Duration::from_secs(4);
 /// One that has closed its port finishes its requests within this (`lifecycle::draining`).
-const CLOSING: Duration = Duration::from_secs(25);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long an unused connection is kept: less than the other side keeps it, so that it is not closed under a request.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Links {
-    addresses: Addresses,
+    addresses: ShardAddresses,
     tls: TlsDirectory,
     /// One for each unused connection.
-    room: Arc<Semaphore>,
+    idle_permits: Arc<Semaphore>,
     /// By shard. Only a signed token adds one.
-    chosen: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<Choice>>>>,
-    failed: Sample,
+    selections: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<Selection>>>>,
+    error_log: LogSampler,
 }
 
 #[derive(Default)]
-struct Choice {
+struct Selection {
     link: Weak<Link>,
-    failed: Option<Instant>,
+    failed_at: Option<Instant>,
 }
 
 /// Held by its health check and by each request under way.
 pub(super) struct Link {
     address: SocketAddr,
     tls: TlsDirectory,
-    room: Arc<Semaphore>,
+    idle_permits: Arc<Semaphore>,
     /// The one used last at the end.
     idle: Mutex<Vec<(Connection, Instant, OwnedSemaphorePermit)>>,
     /// It gets no new requests.
@@ -65,68 +65,68 @@ pub(super) struct Link {
 }
 
 impl Links {
-    pub(super) fn new(addresses: Addresses, tls: TlsDirectory, idle: usize) -> Self {
+    pub(super) fn new(addresses: ShardAddresses, tls: TlsDirectory, idle: usize) -> Self {
         Links {
             addresses,
             tls,
-            room: Arc::new(Semaphore::new(idle)),
-            chosen: Mutex::default(),
-            failed: Sample::new(),
+            idle_permits: Arc::new(Semaphore::new(idle)),
+            selections: Mutex::default(),
+            error_log: LogSampler::new(),
         }
     }
 
     /// None when no member of the shard answers. One request searches, and the others of that shard wait for it.
-    pub(super) async fn to(&self, shard: u32) -> Option<Arc<Link>> {
-        let choice = Arc::clone(lock(&self.chosen).entry(shard).or_default());
-        let mut choice = choice.lock().await;
-        if let Some(link) = choice.link.upgrade().filter(|link| !link.is_retired.load(Ordering::SeqCst)) {
+    pub(super) async fn get(&self, shard: u32) -> Option<Arc<Link>> {
+        let selection = Arc::clone(lock(&self.selections).entry(shard).or_default());
+        let mut selection = selection.lock().await;
+        if let Some(link) = selection.link.upgrade().filter(|link| !link.is_retired.load(Ordering::SeqCst)) {
             return Some(link);
         }
-        if choice.failed.is_some_and(|at| at.elapsed() < CHECK) {
+        if selection.failed_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
             return None;
         }
-        let Some((connection, is_first_choice)) = self.search(shard).await else {
-            choice.failed = Some(Instant::now());
+        let Some((connection, is_first_choice)) = self.discover(shard).await else {
+            selection.failed_at = Some(Instant::now());
             return None;
         };
         let link = Arc::new(Link {
             address: connection.address,
             tls: self.tls.clone(),
-            room: Arc::clone(&self.room),
+            idle_permits: Arc::clone(&self.idle_permits),
             idle: Mutex::default(),
             is_retired: AtomicBool::new(false),
             lost: watch::Sender::new(false),
         });
-        choice.link = Arc::downgrade(&link);
+        selection.link = Arc::downgrade(&link);
         // After a rolling restart all would otherwise stay with the member that was restarted first.
-        let until = (!is_first_choice).then(|| Instant::now() + IDLE);
-        tokio::spawn(Arc::clone(&link).check(shard, connection, until));
+        let expires_at = (!is_first_choice).then(|| Instant::now() + IDLE_TIMEOUT);
+        tokio::spawn(Arc::clone(&link).check_health(shard, connection, expires_at));
         Some(link)
     }
 
     /// The first member that is ready; or else one that is not, as during an election: it waits for a leader as it does for its own clients.
-    async fn search(&self, shard: u32) -> Option<(Connection, bool)> {
+    async fn discover(&self, shard: u32) -> Option<(Connection, bool)> {
         let mut attempts = FuturesUnordered::new();
-        for (turn, address) in (0u32..).zip((self.addresses)(shard)) {
+        for (rank, address) in (0u32..).zip((self.addresses)(shard)) {
             attempts.push(async move {
-                sleep(STAGGER * turn).await;
-                let greeted = within(async {
+                sleep(ATTEMPT_DELAY * rank).await;
+                let probed = with_timeout(async {
                     let mut connection = Connection::open(address.as_str(), &self.tls).await?;
-                    Ok((connection.greet(shard).await?, connection))
+                    Ok((connection.probe(shard).await?, connection))
                 });
-                (turn, greeted.await.map_err(|error| format!("{address}: {error}")))
+                (rank, probed.await.map_err(|error| format!("{address}: {error}")))
             });
         }
         let (mut unready, mut errors) = (None, Vec::new());
-        while let Some((turn, greeted)) = attempts.next().await {
-            match greeted {
-                Ok((true, connection)) => return Some((connection, turn == 0)),
+        while let Some((rank, probed)) = attempts.next().await {
+            match probed {
+                Ok((true, connection)) => return Some((connection, rank == 0)),
                 Ok((false, connection)) => unready = Some((connection, false)),
                 Err(error) => errors.push(error),
             }
         }
         if unready.is_none()
-            && let Some(left_out) = self.failed.due()
+            && let Some(left_out) = self.error_log.sample()
         {
             tracing::warn!(
                 shard,
@@ -144,18 +144,18 @@ impl Link {
     pub(super) async fn connection(&self) -> Option<Connection> {
         {
             let mut idle = lock(&self.idle);
-            if let Some(at) = idle.iter().rposition(|(connection, ..)| connection.sender.is_ready()) {
-                return Some(idle.remove(at).0);
+            if let Some(index) = idle.iter().rposition(|(connection, ..)| connection.sender.is_ready()) {
+                return Some(idle.remove(index).0);
             }
         }
-        let opened = Box::pin(within(Connection::open(self.address, &self.tls))).await;
+        let opened = Box::pin(with_timeout(Connection::open(self.address, &self.tls))).await;
         opened.inspect_err(|_| self.retire()).ok()
     }
 
     /// Keeps a connection whose answer was read to its end.
-    pub(super) fn keep(&self, connection: Connection) {
-        if let Ok(room) = Arc::clone(&self.room).try_acquire_owned() {
-            lock(&self.idle).push((connection, Instant::now(), room));
+    pub(super) fn release(&self, connection: Connection) {
+        if let Ok(permit) = Arc::clone(&self.idle_permits).try_acquire_owned() {
+            lock(&self.idle).push((connection, Instant::now(), permit));
         }
     }
 
@@ -173,27 +173,27 @@ impl Link {
     }
 
     /// Ends when the member is lost, or the link is no longer used.
-    async fn check(self: Arc<Self>, shard: u32, connection: Connection, until: Option<Instant>) {
-        let (mut kept, mut heard) = (Some(connection), Instant::now());
+    async fn check_health(self: Arc<Self>, shard: u32, connection: Connection, expires_at: Option<Instant>) {
+        let (mut cached, mut last_seen) = (Some(connection), Instant::now());
         loop {
-            sleep(CHECK).await;
-            lock(&self.idle).retain(|(connection, since, _)| since.elapsed() < IDLE && !connection.sender.is_closed());
+            sleep(CHECK_INTERVAL).await;
+            lock(&self.idle).retain(|(connection, since, _)| since.elapsed() < IDLE_TIMEOUT && !connection.sender.is_closed());
             let is_unused = Arc::strong_count(&self) == 1 && lock(&self.idle).is_empty();
-            if is_unused || self.is_retired.load(Ordering::SeqCst) || until.is_some_and(|until| until <= Instant::now()) {
+            if is_unused || self.is_retired.load(Ordering::SeqCst) || expires_at.is_some_and(|expires_at| expires_at <= Instant::now()) {
                 // In this order: a request first takes the link and then looks whether it is retired.
                 self.retire();
                 if Arc::strong_count(&self) == 1 {
                     return;
                 }
             }
-            let greeted = Box::pin(within(self.greet(shard, &mut kept))).await;
-            if !matches!(greeted, Ok(true)) {
+            let probed = Box::pin(with_timeout(self.probe(shard, &mut cached))).await;
+            if !matches!(probed, Ok(true)) {
                 self.retire();
             }
-            match greeted {
-                Ok(_) => heard = Instant::now(),
-                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && heard.elapsed() < CLOSING => {}
-                Err(_) if heard.elapsed() < SILENT => {}
+            match probed {
+                Ok(_) => last_seen = Instant::now(),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && last_seen.elapsed() < DRAIN_TIMEOUT => {}
+                Err(_) if last_seen.elapsed() < LOST_TIMEOUT => {}
                 Err(error) => {
                     tracing::warn!(shard, address = %self.address, %error, "a member of another shard is lost; its requests are ended");
                     self.lost.send_replace(true);
@@ -203,19 +203,19 @@ impl Link {
         }
     }
 
-    async fn greet(&self, shard: u32, kept: &mut Option<Connection>) -> io::Result<bool> {
-        let mut connection = match kept.take().filter(|connection| !connection.sender.is_closed()) {
+    async fn probe(&self, shard: u32, cached: &mut Option<Connection>) -> io::Result<bool> {
+        let mut connection = match cached.take().filter(|connection| !connection.sender.is_closed()) {
             Some(connection) => connection,
             None => Connection::open(self.address, &self.tls).await?,
         };
-        let is_ready = connection.greet(shard).await?;
-        *kept = Some(connection);
+        let is_ready = connection.probe(shard).await?;
+        *cached = Some(connection);
         Ok(is_ready)
     }
 }
 
-async fn within<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(ANSWER, work).await?
+async fn with_timeout<T>(future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(PROBE_TIMEOUT, future).await?
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -2,17 +2,17 @@
 
 use serde::{Deserialize, Deserializer, de};
 
-struct Lenient(bool);
+struct LenientBool(bool);
 
-impl<'de> Deserialize<'de> for Lenient {
+impl<'de> Deserialize<'de> for LenientBool {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Spellings).map(Lenient)
+        deserializer.deserialize_any(BoolVisitor).map(LenientBool)
     }
 }
 
-struct Spellings;
+struct BoolVisitor;
 
-impl de::Visitor<'_> for Spellings {
+impl de::Visitor<'_> for BoolVisitor {
     type Value = bool;
 
     fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -37,10 +37,10 @@ impl de::Visitor<'_> for Spellings {
 
 /// For `deserialize_with` on a `bool`.
 pub(in crate::http) fn required<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    Ok(Lenient::deserialize(deserializer)?.0)
+    Ok(LenientBool::deserialize(deserializer)?.0)
 }
 
 /// For `deserialize_with` on an `Option<bool>`.
 pub(in crate::http) fn optional<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
-    Ok(Option::<Lenient>::deserialize(deserializer)?.map(|lenient| lenient.0))
+    Ok(Option::<LenientBool>::deserialize(deserializer)?.map(|lenient| lenient.0))
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::kind::DEPTH;
+use super::kind::MAX_DEPTH;
 
 /// A longer body has no canonical form, which bounds the memory for its members.
 const MAX_BODY_BYTES: usize = 4 << 20;
@@ -55,12 +55,12 @@ struct Writer {
 impl Writer {
     fn write(&mut self, value: &RawValue, depth: usize) -> Option<()> {
         let source = value.get();
-        self.budget = self.budget.checked_sub(source.len()).filter(|_| depth <= DEPTH)?;
+        self.budget = self.budget.checked_sub(source.len()).filter(|_| depth <= MAX_DEPTH)?;
         match source.as_bytes().first()? {
             b'{' => {
                 let members: BTreeMap<String, &RawValue> = serde_json::from_str(source).ok()?;
                 let mut members = Vec::from_iter(members);
-                members.sort_by_cached_key(|(name, _)| self.order.split(',').position(|known| known == name).unwrap_or(usize::MAX));
+                members.sort_by_cached_key(|(name, _)| self.order.split(',').position(|field| field == name).unwrap_or(usize::MAX));
                 self.text.push('{');
                 for (index, (name, value)) in members.into_iter().enumerate() {
                     self.separate(index);
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_forms_are_fixed() {
+    fn canonical_forms_are_stable() {
         let body = br#" { "z":[1.0, "\u00e9\/\ud800", "\u00e9\n"], "b":null, "add":1e3, "ttl":"1s" } "#;
         let expected = [
             r#"{"ttl":"1s","add":1e3,"b":null,"z":[1.0,"\u00e9\/\ud800","é\n"]}"#,

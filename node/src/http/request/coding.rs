@@ -4,7 +4,7 @@
 use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::Code;
 
-use super::refuse;
+use super::reject;
 use crate::protocol::{accept, problem::Failure};
 
 /// What bodies may be compressed with.
@@ -26,7 +26,7 @@ impl Coding {
     }
 
     fn parse(name: &str) -> Option<Self> {
-        let is = |known: &str| name.eq_ignore_ascii_case(known);
+        let is = |candidate: &str| name.eq_ignore_ascii_case(candidate);
         if is("gzip") || is("x-gzip") {
             Some(Coding::Gzip)
         } else {
@@ -35,26 +35,26 @@ impl Coding {
     }
 
     /// That of a request's body; none when it comes as it is.
-    pub(in crate::http) fn of_body(headers: &HeaderMap) -> Result<Option<Self>, Failure> {
+    pub(in crate::http) fn for_request(headers: &HeaderMap) -> Result<Option<Self>, Failure> {
         if !headers.contains_key(header::CONTENT_ENCODING) {
             return Ok(None);
         }
-        let refuse = |detail: String| Err(refuse::pointed(Code::UnsupportedMediaType, "Content-Encoding", detail));
-        let mut codings = members(headers, &header::CONTENT_ENCODING).filter(|name| !name.eq_ignore_ascii_case("identity"));
+        let reject = |detail: String| Err(reject::field(Code::UnsupportedMediaType, "Content-Encoding", detail));
+        let mut codings = list_items(headers, &header::CONTENT_ENCODING).filter(|name| !name.eq_ignore_ascii_case("identity"));
         match (codings.next(), codings.next()) {
             (None, _) => Ok(None),
             (Some(name), None) => match Self::parse(name) {
                 Some(coding) => Ok(Some(coding)),
-                None => refuse(format!(
+                None => reject(format!(
                     "{name} is not understood here; compress the body with gzip or zstd, or send it as it is"
                 )),
             },
-            (Some(_), Some(_)) => refuse("the body is encoded more than once; compress it once, with gzip or zstd".to_owned()),
+            (Some(_), Some(_)) => reject("the body is encoded more than once; compress it once, with gzip or zstd".to_owned()),
         }
     }
 
     /// The one that an answer should have: what the caller likes best, and of two that it likes as much, zstd, which is faster and smaller.
-    pub(in crate::http) fn of_answer(headers: &HeaderMap) -> Option<Self> {
+    pub(in crate::http) fn for_response(headers: &HeaderMap) -> Option<Self> {
         let (gzip, zstd) = Self::weights(headers);
         (gzip.max(zstd) > 0).then_some(if zstd >= gzip { Coding::Zstd } else { Coding::Gzip })
     }
@@ -67,9 +67,9 @@ impl Coding {
     /// The weights of gzip and zstd in `Accept-Encoding`; 0 for a coding that the client likes less than none.
     fn weights(headers: &HeaderMap) -> (u16, u16) {
         let (mut gzip, mut zstd, mut identity, mut others) = (None, None, None, None);
-        for member in members(headers, &header::ACCEPT_ENCODING) {
-            let (name, quality) = member.split_once(';').unwrap_or((member, ""));
-            let quality = Some(quality_of(quality));
+        for item in list_items(headers, &header::ACCEPT_ENCODING) {
+            let (name, quality) = item.split_once(';').unwrap_or((item, ""));
+            let quality = Some(parse_quality(quality));
             let name = name.trim();
             match Self::parse(name) {
                 Some(Coding::Gzip) => gzip = quality,
@@ -79,29 +79,29 @@ impl Coding {
                 None => {}
             }
         }
-        let wanted = |quality: Option<u16>| quality.or(others).filter(|quality| Some(*quality) >= identity).unwrap_or(0);
-        (wanted(gzip), wanted(zstd))
+        let effective = |quality: Option<u16>| quality.or(others).filter(|quality| Some(*quality) >= identity).unwrap_or(0);
+        (effective(gzip), effective(zstd))
     }
 }
 
 /// The members of a list, whichever lines of the head they stand in.
-fn members<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
+fn list_items<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
     // What is no text is no coding that we know, and must not look like none.
     let values = headers.get_all(name).into_iter().map(|value| value.to_str().unwrap_or("?"));
     values
         .flat_map(|value| value.split(','))
         .map(str::trim)
-        .filter(|member| !member.is_empty())
+        .filter(|item| !item.is_empty())
 }
 
 /// `q=0.5` in thousandths. What is no quality is 0: then the answer is plain, which is always understood.
-fn quality_of(parameter: &str) -> u16 {
+fn parse_quality(parameter: &str) -> u16 {
     let parameter = parameter.trim();
     if parameter.is_empty() {
         return 1_000;
     }
     let number = parameter.strip_prefix("q=").or_else(|| parameter.strip_prefix("Q="));
-    number.and_then(accept::thousandths).unwrap_or(0)
+    number.and_then(accept::parse_weight).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -119,8 +119,8 @@ mod tests {
     }
 
     #[test]
-    fn a_body_has_one_coding_that_is_known() {
-        for (lines, wanted) in [
+    fn request_has_at_most_one_known_coding() {
+        for (lines, expected) in [
             (&[][..], Ok(None)),
             (&["identity"], Ok(None)),
             (&["gzip"], Ok(Some(Coding::Gzip))),
@@ -131,14 +131,14 @@ mod tests {
             (&["gzip, gzip"], Err(Code::UnsupportedMediaType)),
             (&["gzip", "zstd"], Err(Code::UnsupportedMediaType)),
         ] {
-            let found = Coding::of_body(&headers(header::CONTENT_ENCODING, lines)).map_err(|failure| failure.0.code);
-            assert_eq!(found, wanted, "{lines:?}");
+            let actual = Coding::for_request(&headers(header::CONTENT_ENCODING, lines)).map_err(|failure| failure.0.code);
+            assert_eq!(actual, expected, "{lines:?}");
         }
     }
 
     #[test]
-    fn an_answer_has_the_coding_that_its_caller_likes_best() {
-        for (lines, wanted) in [
+    fn response_uses_the_preferred_coding() {
+        for (lines, expected) in [
             (&[][..], None),
             (&["gzip"], Some(Coding::Gzip)),
             (&["gzip, deflate, br, zstd"], Some(Coding::Zstd)),
@@ -152,7 +152,11 @@ mod tests {
             (&["gzip;q=nine"], None),
             (&["gzip; q=0.001"], Some(Coding::Gzip)),
         ] {
-            assert_eq!(Coding::of_answer(&headers(header::ACCEPT_ENCODING, lines)), wanted, "{lines:?}");
+            assert_eq!(
+                Coding::for_response(&headers(header::ACCEPT_ENCODING, lines)),
+                expected,
+                "{lines:?}"
+            );
         }
     }
 }

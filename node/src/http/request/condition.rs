@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::header as kv;
 use tokio::time::Instant;
 
-use super::{headers, refuse};
+use super::{headers, reject};
 use crate::{
     app::{Action, App, Principal},
     protocol::problem::Failure,
@@ -17,7 +17,7 @@ const NO_REVISION: u64 = u64::MAX;
 
 /// The conditions of a write. The state machine checks one revision, so lists of entity tags must be resolved first.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::http) struct OfWrite {
+pub(in crate::http) struct WriteConditions {
     pub(super) single: Condition,
     /// The revisions of an `If-Match` with several strong tags; otherwise empty.
     one_of: Vec<u64>,
@@ -25,7 +25,7 @@ pub(in crate::http) struct OfWrite {
     none_of: Vec<u64>,
 }
 
-impl OfWrite {
+impl WriteConditions {
     /// Returns the condition for the state machine. Only a list of tags costs a read of the record's revision.
     pub(in crate::http) async fn resolve(
         &self,
@@ -38,16 +38,16 @@ impl OfWrite {
             return Ok(self.single);
         }
         let (current, latest) = Box::pin(app.revision_before_write(principal, action, key, deadline)).await?;
-        Ok(self.given(current, latest))
+        Ok(self.reduce(current, latest))
     }
 
     /// Reduces the lists to one condition, given the record's revision (0 if it is absent) and the shard's `latest` one.
-    fn given(&self, current: u64, latest: u64) -> Condition {
+    fn reduce(&self, current: u64, latest: u64) -> Condition {
         let holds = match self.single {
             Condition::None => true,
             Condition::Present => current != 0,
             Condition::Absent => current == 0,
-            Condition::Revision(wanted) => current == wanted,
+            Condition::Revision(expected) => current == expected,
         };
         if !holds || self.none_of.contains(&current) || !(self.one_of.is_empty() || self.one_of.contains(&current)) {
             // The state machine refuses it, unless it knows the request by its `Idempotency-Key`.
@@ -64,15 +64,15 @@ impl OfWrite {
 }
 
 /// The conditions of a write. Two single ones that say the same are one; two that differ are refused.
-pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<OfWrite, Failure> {
+pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions, Failure> {
     let (mut one_of, mut none_of) = (Vec::new(), Vec::new());
-    let mut found = Condition::None;
+    let mut merged = Condition::None;
     let mut add = |name: &str, condition: Condition| {
-        if found != Condition::None && found != condition {
+        if merged != Condition::None && merged != condition {
             let detail = "it contradicts another condition of this request; give one";
-            return Err(refuse::parameter(name, detail));
+            return Err(reject::parameter(name, detail));
         }
-        found = condition;
+        merged = condition;
         Ok(())
     };
     match parse(headers, &header::IF_MATCH, "If-Match")? {
@@ -93,15 +93,15 @@ pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<OfWrite, Failure>
     }
     if let Some(text) = headers::text(headers, &HeaderName::from_static(kv::IF_REVISION))? {
         let detail = "it is a revision in decimal digits; 0 = the record must be absent";
-        let revision: u64 = text.parse().map_err(|_| refuse::parameter("KV-If-Revision", detail))?;
+        let revision: u64 = text.parse().map_err(|_| reject::parameter("KV-If-Revision", detail))?;
         let condition = match revision {
             0 => Condition::Absent,
             _ => Condition::Revision(revision),
         };
         add("KV-If-Revision", condition)?;
     }
-    Ok(OfWrite {
-        single: found,
+    Ok(WriteConditions {
+        single: merged,
         one_of,
         none_of,
     })
@@ -114,47 +114,47 @@ pub(in crate::http) fn has_only_weak_tags(headers: &HeaderMap) -> bool {
 
 /// What the conditions of a read make of a record that is there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http) enum Verdict {
+pub(in crate::http) enum ReadVerdict {
     /// Answer it.
     Send,
     /// The caller has it already: 304.
-    Unchanged,
+    NotModified,
     /// It is not the one that was asked for: 412.
     Failed,
 }
 
 /// The conditions of a read, parsed.
-pub(in crate::http) struct OfRead {
-    matches: Option<Tags>,
-    none_match: Option<Tags>,
+pub(in crate::http) struct ReadConditions {
+    if_match: Option<Tags>,
+    if_none_match: Option<Tags>,
 }
 
-impl OfRead {
+impl ReadConditions {
     pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Self, Failure> {
-        Ok(OfRead {
-            matches: parse(headers, &header::IF_MATCH, "If-Match")?,
-            none_match: parse(headers, &header::IF_NONE_MATCH, "If-None-Match")?,
+        Ok(ReadConditions {
+            if_match: parse(headers, &header::IF_MATCH, "If-Match")?,
+            if_none_match: parse(headers, &header::IF_NONE_MATCH, "If-None-Match")?,
         })
     }
 
     /// In the order of RFC 9110, 13.2.2.
-    pub(in crate::http) fn judge(&self, revision: u64) -> Verdict {
+    pub(in crate::http) fn evaluate(&self, revision: u64) -> ReadVerdict {
         let strong = |tag: &Tag| tag.strong_revision() == Some(revision);
         let weak = |tag: &Tag| tag.revision == Some(revision);
-        match &self.matches {
-            Some(Tags::Listed(tags)) if !tags.iter().any(strong) => return Verdict::Failed,
+        match &self.if_match {
+            Some(Tags::Listed(tags)) if !tags.iter().any(strong) => return ReadVerdict::Failed,
             _ => {}
         }
-        match &self.none_match {
-            Some(Tags::Any) => Verdict::Unchanged,
-            Some(Tags::Listed(tags)) if tags.iter().any(weak) => Verdict::Unchanged,
-            _ => Verdict::Send,
+        match &self.if_none_match {
+            Some(Tags::Any) => ReadVerdict::NotModified,
+            Some(Tags::Listed(tags)) if tags.iter().any(weak) => ReadVerdict::NotModified,
+            _ => ReadVerdict::Send,
         }
     }
 
     /// Whether the record had to be there.
     pub(in crate::http) fn needs_record(&self) -> bool {
-        self.matches.is_some()
+        self.if_match.is_some()
     }
 }
 
@@ -179,7 +179,7 @@ impl Tag {
 
 /// The tags of a header that may be there; `label` is its name for people.
 fn parse(headers: &HeaderMap, name: &HeaderName, label: &str) -> Result<Option<Tags>, Failure> {
-    let refuse = || refuse::parameter(label, "it is `*` or an entity tag in quotes, as the ETag of an answer");
+    let reject = || reject::parameter(label, "it is `*` or an entity tag in quotes, as the ETag of an answer");
     let mut lines = headers
         .get_all(name)
         .into_iter()
@@ -189,11 +189,11 @@ fn parse(headers: &HeaderMap, name: &HeaderName, label: &str) -> Result<Option<T
     for line in lines {
         text.to_mut().extend([",", &*line]);
     }
-    tags(text.trim()).map(Some).ok_or_else(refuse)
+    parse_tags(text.trim()).map(Some).ok_or_else(reject)
 }
 
 /// `*`, or entity tags with commas between them (RFC 9110, 8.8.3); none when it is neither.
-fn tags(text: &str) -> Option<Tags> {
+fn parse_tags(text: &str) -> Option<Tags> {
     if text == "*" {
         return Some(Tags::Any);
     }
@@ -230,8 +230,8 @@ mod tests {
 
     /// covers row 120
     #[test]
-    fn a_write_has_one_condition() {
-        for (pairs, wanted) in [
+    fn write_headers_reduce_to_one_condition() {
+        for (pairs, expected) in [
             (&[][..], Some(Condition::None)),
             (&[("if-match", "\"42\"")], Some(Condition::Revision(42))),
             (&[("if-match", "*")], Some(Condition::Present)),
@@ -254,41 +254,41 @@ mod tests {
             (&[("kv-if-revision", "-1")], None),
             (&[("kv-if-revision", "")], None),
         ] {
-            let found = of_write(&headers(pairs)).map(|conditions| conditions.single);
-            assert_eq!(found.ok(), wanted, "{pairs:?}");
+            let actual = for_write(&headers(pairs)).map(|conditions| conditions.single);
+            assert_eq!(actual.ok(), expected, "{pairs:?}");
         }
     }
 
     #[test]
-    fn a_resolved_list_still_guards_against_a_concurrent_write() {
-        for (header, current, wanted) in [
+    fn resolved_list_guards_against_a_concurrent_write() {
+        for (header, current, expected) in [
             (("if-match", "\"5\", \"7\""), 7, Condition::Revision(7)),
             (("if-match", "\"5\", \"7\""), 6, Condition::Revision(NO_REVISION)),
             (("if-none-match", "\"5\""), 7, Condition::None),
             (("if-none-match", "\"11\""), 7, Condition::Revision(7)),
             (("if-none-match", "\"11\""), 0, Condition::Absent),
         ] {
-            assert_eq!(of_write(&headers(&[header])).unwrap().given(current, 10), wanted, "{header:?}");
+            assert_eq!(for_write(&headers(&[header])).unwrap().reduce(current, 10), expected, "{header:?}");
         }
     }
 
     #[test]
-    fn a_read_is_judged_as_http_says() {
-        for (pairs, wanted) in [
-            (&[][..], Verdict::Send),
-            (&[("if-none-match", "\"42\"")], Verdict::Unchanged),
-            (&[("if-none-match", "W/\"42\"")], Verdict::Unchanged),
-            (&[("if-none-match", "\"1\", \"42\"")], Verdict::Unchanged),
-            (&[("if-none-match", "*")], Verdict::Unchanged),
-            (&[("if-none-match", "\"41\"")], Verdict::Send),
-            (&[("if-match", "\"42\"")], Verdict::Send),
-            (&[("if-match", "\"1\",\"42\"")], Verdict::Send),
-            (&[("if-match", "*")], Verdict::Send),
-            (&[("if-match", "W/\"42\"")], Verdict::Failed),
-            (&[("if-match", "\"41\"")], Verdict::Failed),
-            (&[("if-match", "\"41\""), ("if-none-match", "\"42\"")], Verdict::Failed),
+    fn read_conditions_follow_rfc_9110() {
+        for (pairs, expected) in [
+            (&[][..], ReadVerdict::Send),
+            (&[("if-none-match", "\"42\"")], ReadVerdict::NotModified),
+            (&[("if-none-match", "W/\"42\"")], ReadVerdict::NotModified),
+            (&[("if-none-match", "\"1\", \"42\"")], ReadVerdict::NotModified),
+            (&[("if-none-match", "*")], ReadVerdict::NotModified),
+            (&[("if-none-match", "\"41\"")], ReadVerdict::Send),
+            (&[("if-match", "\"42\"")], ReadVerdict::Send),
+            (&[("if-match", "\"1\",\"42\"")], ReadVerdict::Send),
+            (&[("if-match", "*")], ReadVerdict::Send),
+            (&[("if-match", "W/\"42\"")], ReadVerdict::Failed),
+            (&[("if-match", "\"41\"")], ReadVerdict::Failed),
+            (&[("if-match", "\"41\""), ("if-none-match", "\"42\"")], ReadVerdict::Failed),
         ] {
-            assert_eq!(OfRead::parse(&headers(pairs)).unwrap().judge(42), wanted, "{pairs:?}");
+            assert_eq!(ReadConditions::parse(&headers(pairs)).unwrap().evaluate(42), expected, "{pairs:?}");
         }
     }
 }

@@ -7,10 +7,10 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::Code;
 use ring::digest::{Context, SHA256};
 
-use super::refuse;
+use super::reject;
 use crate::{
     protocol::problem::Failure,
-    state::{Reached, ScanRange},
+    state::{ScanPosition, ScanRange},
 };
 
 /// The forms of a cursor; another would begin with another number.
@@ -19,7 +19,7 @@ const AFTER_KEY: u8 = 1;
 const AFTER_PREFIX: u8 = 2;
 
 /// Bytes of the digest that are kept.
-const DIGEST: usize = 12;
+const DIGEST_BYTES: usize = 12;
 
 /// The tenant as its cursors name it: with its shard. Those of the first shard stay as earlier programs gave them out.
 pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
@@ -30,39 +30,39 @@ pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
 }
 
 /// The cursor after what was reached in this scan of this tenant.
-pub(in crate::http) fn after(tenant: &str, range: &ScanRange, reached: &Reached) -> String {
-    let (form, last) = match reached {
-        Reached::Key(key) => (AFTER_KEY, key),
-        Reached::Prefix(prefix) => (AFTER_PREFIX, prefix),
+pub(in crate::http) fn encode(tenant: &str, range: &ScanRange, position: &ScanPosition) -> String {
+    let (tag, last) = match position {
+        ScanPosition::Key(key) => (AFTER_KEY, key),
+        ScanPosition::Prefix(prefix) => (AFTER_PREFIX, prefix),
     };
-    let mut bytes = vec![form];
-    bytes.extend_from_slice(&digest(tenant, range, form, last));
+    let mut bytes = vec![tag];
+    bytes.extend_from_slice(&digest(tenant, range, tag, last));
     bytes.extend_from_slice(last.as_bytes());
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// What to go on after.
-pub(in crate::http) fn parse(tenant: &str, range: &ScanRange, cursor: &str) -> Result<Reached, Failure> {
-    let refuse = || {
+pub(in crate::http) fn decode(tenant: &str, range: &ScanRange, cursor: &str) -> Result<ScanPosition, Failure> {
+    let reject = || {
         let detail =
             "it is not of this scan; send it as it came, with the same tenant, prefix, start, end, start_after, reverse and delimiter";
-        refuse::pointed(Code::InvalidCursor, "cursor", detail)
+        reject::field(Code::InvalidCursor, "cursor", detail)
     };
-    let bytes = URL_SAFE_NO_PAD.decode(cursor).map_err(|_| refuse())?;
-    let (form, rest) = bytes.split_first().ok_or_else(refuse)?;
-    let (found, last) = rest.split_at_checked(DIGEST).ok_or_else(refuse)?;
-    let last = std::str::from_utf8(last).map_err(|_| refuse())?;
-    if found != digest(tenant, range, *form, last) {
-        return Err(refuse());
+    let bytes = URL_SAFE_NO_PAD.decode(cursor).map_err(|_| reject())?;
+    let (tag, rest) = bytes.split_first().ok_or_else(reject)?;
+    let (actual, last) = rest.split_at_checked(DIGEST_BYTES).ok_or_else(reject)?;
+    let last = std::str::from_utf8(last).map_err(|_| reject())?;
+    if actual != digest(tenant, range, *tag, last) {
+        return Err(reject());
     }
-    match *form {
-        AFTER_KEY => Ok(Reached::Key(last.to_owned())),
-        AFTER_PREFIX if range.delimiter.is_some() => Ok(Reached::Prefix(last.to_owned())),
-        _ => Err(refuse()),
+    match *tag {
+        AFTER_KEY => Ok(ScanPosition::Key(last.to_owned())),
+        AFTER_PREFIX if range.delimiter.is_some() => Ok(ScanPosition::Prefix(last.to_owned())),
+        _ => Err(reject()),
     }
 }
 
-fn digest(tenant: &str, range: &ScanRange, form: u8, last: &str) -> [u8; DIGEST] {
+fn digest(tenant: &str, range: &ScanRange, tag: u8, last: &str) -> [u8; DIGEST_BYTES] {
     let ScanRange {
         prefix,
         start,
@@ -70,7 +70,7 @@ fn digest(tenant: &str, range: &ScanRange, form: u8, last: &str) -> [u8; DIGEST]
         start_after,
         reverse,
         delimiter,
-        told: _,
+        skip_prefix: _,
     } = range;
     let mut context = Context::new(&SHA256);
     for part in [
@@ -89,10 +89,10 @@ fn digest(tenant: &str, range: &ScanRange, form: u8, last: &str) -> [u8; DIGEST]
     context.update(&[u8::from(*reverse)]);
     // Without a delimiter, these are the bytes of programs that know none.
     if let Some(delimiter) = delimiter {
-        context.update(&[form]);
+        context.update(&[tag]);
         context.update(delimiter.as_bytes());
     }
-    let mut short = [0; DIGEST];
+    let mut short = [0; DIGEST_BYTES];
     short.iter_mut().zip(context.finish().as_ref()).for_each(|(to, from)| *to = *from);
     short
 }
@@ -102,14 +102,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_is_of_one_scan() {
+    fn cursor_is_bound_to_its_scan() {
         let range = ScanRange {
             prefix: Some("a/".into()),
             ..ScanRange::default()
         };
-        let reached = Reached::Key("a/ü".into());
-        let cursor = after("acme", &range, &reached);
-        assert_eq!(parse("acme", &range, &cursor).unwrap(), reached);
+        let position = ScanPosition::Key("a/ü".into());
+        let cursor = encode("acme", &range, &position);
+        assert_eq!(decode("acme", &range, &cursor).unwrap(), position);
         let others: [fn(&mut ScanRange); 5] = [
             |range| range.delimiter = Some("/".into()),
             |range| range.prefix = None,
@@ -117,34 +117,38 @@ mod tests {
             |range| (range.prefix, range.start) = (None, Some("a/".into())),
             |range| range.start = Some(String::new()),
         ];
-        for change in others {
+        for edit in others {
             let mut other = range.clone();
-            change(&mut other);
-            assert_eq!(parse("acme", &other, &cursor).unwrap_err().0.code, Code::InvalidCursor, "{other:?}");
+            edit(&mut other);
+            assert_eq!(
+                decode("acme", &other, &cursor).unwrap_err().0.code,
+                Code::InvalidCursor,
+                "{other:?}"
+            );
         }
-        assert!(parse("other", &range, &cursor).is_err());
-        for at in 0..cursor.len() {
-            assert!(parse("acme", &range, &cursor[..at]).is_err(), "cut off at {at}");
+        assert!(decode("other", &range, &cursor).is_err());
+        for length in 0..cursor.len() {
+            assert!(decode("acme", &range, &cursor[..length]).is_err(), "cut off at {length}");
         }
         for bad in ["", "!", "AAAA", &format!("{cursor}A"), &format!("{cursor}AAAA")] {
-            assert!(parse("acme", &range, bad).is_err(), "{bad}");
+            assert!(decode("acme", &range, bad).is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn a_key_and_a_prefix_of_the_same_text_are_two_places() {
+    fn key_and_prefix_cursors_differ() {
         let range = ScanRange {
             delimiter: Some("/".into()),
             ..ScanRange::default()
         };
-        let [key, prefix] = [Reached::Key("a/".into()), Reached::Prefix("a/".into())].map(|reached| {
-            let cursor = after("acme", &range, &reached);
-            assert_eq!(parse("acme", &range, &cursor).unwrap(), reached);
+        let [key, prefix] = [ScanPosition::Key("a/".into()), ScanPosition::Prefix("a/".into())].map(|position| {
+            let cursor = encode("acme", &range, &position);
+            assert_eq!(decode("acme", &range, &cursor).unwrap(), position);
             cursor
         });
         assert_ne!(key, prefix);
         let mut bytes = URL_SAFE_NO_PAD.decode(key).unwrap();
         bytes[0] = AFTER_PREFIX;
-        assert!(parse("acme", &range, &URL_SAFE_NO_PAD.encode(bytes)).is_err());
+        assert!(decode("acme", &range, &URL_SAFE_NO_PAD.encode(bytes)).is_err());
     }
 }

@@ -5,76 +5,76 @@ use std::time::Duration;
 
 use kvfleet_api::{Code, tenant::bounds};
 
-use super::{query::Query, refuse};
+use super::{query::Query, reject};
 use crate::{http::time, protocol::problem::Failure, state::Ttl};
 
 /// The wish of a write; `now_ms` is asked when a moment has to be weighed.
-pub(crate) fn of_write(query: &mut Query, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
-    of_texts(query.take("ttl")?.as_deref(), query.take("expires_at")?.as_deref(), now_ms)
+pub(crate) fn from_query(query: &mut Query, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
+    parse(query.take("ttl")?.as_deref(), query.take("expires_at")?.as_deref(), now_ms)
 }
 
 /// The same of texts that came in another way.
-pub(in crate::http) fn of_texts(ttl: Option<&str>, expires_at: Option<&str>, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
+pub(in crate::http) fn parse(ttl: Option<&str>, expires_at: Option<&str>, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
     match (ttl, expires_at) {
         (None, None) => Ok(Ttl::Default),
         (Some(_), Some(_)) => Err(invalid("ttl", "give ttl= or expires_at=, not both")),
-        (Some(text), None) => of_length(text),
-        (None, Some(text)) => of_moment(text, now_ms()),
+        (Some(text), None) => parse_ttl(text),
+        (None, Some(text)) => parse_expires_at(text, now_ms()),
     }
 }
 
-fn of_length(text: &str) -> Result<Ttl, Failure> {
+fn parse_ttl(text: &str) -> Result<Ttl, Failure> {
     if text == "null" {
         return Ok(Ttl::Never);
     }
     // A bare number is seconds.
     let is_bare = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let length = if is_bare {
+    let ms = if is_bare {
         duration_ms(&format!("{text}s"))
     } else {
         duration_ms(text)
     };
-    match length {
+    match ms {
         None => Err(invalid(
             "ttl",
             "write seconds (90) or a duration such as 90s, 1.5h or 1d12h (units: w, d, h, m, s, ms); 0 = no expiry",
         )),
         Some(0) => Ok(Ttl::Never),
-        Some(length) if length < bounds::TTL_MIN_MS => Err(invalid("ttl", "a record lives at least one second; 0 = no expiry")),
-        Some(length) if length > bounds::TTL_MAX_MS => Err(invalid("ttl", "a record lives at most ten years (87600h), or without end: 0")),
-        Some(length) => Ok(Ttl::For(length)),
+        Some(ms) if ms < bounds::TTL_MIN_MS => Err(invalid("ttl", "a record lives at least one second; 0 = no expiry")),
+        Some(ms) if ms > bounds::TTL_MAX_MS => Err(invalid("ttl", "a record lives at most ten years (87600h), or without end: 0")),
+        Some(ms) => Ok(Ttl::For(ms)),
     }
 }
 
 /// `now_ms` is the shard's time as this member knows it, which is good enough to tell a mistake (its own clock is not: one that is wrong
 /// would refuse what all others take). Whether the moment is a second ahead is for the leader's stamp to say.
-fn of_moment(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
+fn parse_expires_at(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
     if matches!(text, "null" | "0") {
         return Ok(Ttl::Never);
     }
     let detail = "write a moment in RFC 3339, with its time zone (2030-01-31T12:00:00Z), or in Unix milliseconds; 0 = never";
-    let moment = time::from_text(text).ok_or_else(|| invalid("expires_at", detail))?;
-    if moment <= now_ms {
+    let expiry_ms = time::parse(text).ok_or_else(|| invalid("expires_at", detail))?;
+    if expiry_ms <= now_ms {
         return Err(invalid(
             "expires_at",
             "the moment has passed (a number is Unix milliseconds, not seconds)",
         ));
     }
-    if moment - now_ms > bounds::TTL_MAX_MS + CLOCKS {
+    if expiry_ms - now_ms > bounds::TTL_MAX_MS + MAX_CLOCK_LAG_MS {
         return Err(invalid("expires_at", "a record lives at most ten years, or without end: 0"));
     }
-    Ok(Ttl::Until(moment))
+    Ok(Ttl::Until(expiry_ms))
 }
 
 /// Whether a record of an export has expired since. A number is no export's: one that has passed is a mistake, seconds for milliseconds.
 pub(in crate::http) fn has_passed(expires_at: &str, now_ms: u64) -> bool {
     let is_number = expires_at.bytes().all(|byte| byte.is_ascii_digit());
-    let moment = time::from_text(expires_at).filter(|moment| *moment > now_ms || !is_number);
-    moment.is_some_and(|moment| moment < now_ms.saturating_add(bounds::TTL_MIN_MS))
+    let expiry_ms = time::parse(expires_at).filter(|expiry_ms| *expiry_ms > now_ms || !is_number);
+    expiry_ms.is_some_and(|expiry_ms| expiry_ms < now_ms.saturating_add(bounds::TTL_MIN_MS))
 }
 
 /// How far this member may be behind the shard's time before a moment just under the limit is refused here and not there.
-const CLOCKS: u64 = 60_000;
+const MAX_CLOCK_LAG_MS: u64 = 60_000;
 
 /// A duration in milliseconds. None for any other text: the caller says what to write in its place.
 pub(in crate::http) fn duration_ms(text: &str) -> Option<u64> {
@@ -83,11 +83,11 @@ pub(in crate::http) fn duration_ms(text: &str) -> Option<u64> {
 
 /// A duration above zero.
 pub(in crate::http) fn duration(text: &str) -> Option<Duration> {
-    duration_ms(text).filter(|length| *length > 0).map(Duration::from_millis)
+    duration_ms(text).filter(|ms| *ms > 0).map(Duration::from_millis)
 }
 
 fn invalid(name: &str, detail: &str) -> Failure {
-    refuse::pointed(Code::InvalidTtl, name, detail)
+    reject::field(Code::InvalidTtl, name, detail)
 }
 
 #[cfg(test)]
@@ -95,15 +95,15 @@ fn invalid(name: &str, detail: &str) -> Failure {
 mod tests {
     use super::*;
 
-    fn wish(query: &str) -> Result<Ttl, Code> {
+    fn parse_query(query: &str) -> Result<Ttl, Code> {
         let mut query = Query::parse(Some(query)).unwrap();
-        of_write(&mut query, || 1_795_262_400_000).map_err(|failure| failure.0.code)
+        from_query(&mut query, || 1_795_262_400_000).map_err(|failure| failure.0.code)
     }
 
     /// covers rows 12, 28
     #[test]
-    fn both_forms_and_their_ends() {
-        for (query, wanted) in [
+    fn ttl_and_expires_at_are_parsed_within_bounds() {
+        for (query, expected) in [
             ("", Ttl::Default),
             ("ttl=90", Ttl::For(90_000)),
             ("ttl=90s", Ttl::For(90_000)),
@@ -124,7 +124,7 @@ mod tests {
             ("expires_at=0", Ttl::Never),
             ("expires_at=null", Ttl::Never),
         ] {
-            assert_eq!(wish(query), Ok(wanted), "{query}");
+            assert_eq!(parse_query(query), Ok(expected), "{query}");
         }
         for query in [
             "ttl=",
@@ -150,18 +150,18 @@ mod tests {
             "expires_at=tomorrow",
             "ttl=5s&expires_at=2030-01-01T00:00:00Z",
         ] {
-            assert_eq!(wish(query), Err(Code::InvalidTtl), "{query}");
+            assert_eq!(parse_query(query), Err(Code::InvalidTtl), "{query}");
         }
-        assert_eq!(wish("ttl=5s&ttl=6s"), Err(Code::InvalidParameter));
+        assert_eq!(parse_query("ttl=5s&ttl=6s"), Err(Code::InvalidParameter));
     }
 
     #[test]
-    fn a_moment_is_weighed_against_the_clock() {
+    fn expires_at_is_checked_against_the_clock() {
         let now = 1_795_262_400_000;
-        assert_eq!(of_moment("2026-11-21T12:00:01Z", now).ok(), Some(Ttl::Until(now + 1_000)));
-        assert_eq!(of_moment("1795262401000", now).ok(), Some(Ttl::Until(now + 1_000)));
-        assert!(of_moment("2026-11-21T12:00:00Z", now).is_err());
-        assert!(of_moment(&(now + bounds::TTL_MAX_MS).to_string(), now).is_ok());
-        assert!(of_moment(&(now + bounds::TTL_MAX_MS + 2 * CLOCKS).to_string(), now).is_err());
+        assert_eq!(parse_expires_at("2026-11-21T12:00:01Z", now).ok(), Some(Ttl::Until(now + 1_000)));
+        assert_eq!(parse_expires_at("1795262401000", now).ok(), Some(Ttl::Until(now + 1_000)));
+        assert!(parse_expires_at("2026-11-21T12:00:00Z", now).is_err());
+        assert!(parse_expires_at(&(now + bounds::TTL_MAX_MS).to_string(), now).is_ok());
+        assert!(parse_expires_at(&(now + bounds::TTL_MAX_MS + 2 * MAX_CLOCK_LAG_MS).to_string(), now).is_err());
     }
 }

@@ -8,30 +8,30 @@ use bytes::Bytes;
 use serde_json::{Value, value::RawValue};
 
 use super::{
-    body::Upload,
+    body::RequestBody,
     canonical,
     coding::Coding,
     condition, cursor,
-    decoder::{Decoder, PIECE},
+    decoder::{CHUNK_BYTES, Decoder},
     expiry, headers, key,
-    kind::{self, Declared},
-    lines::Lines,
+    kind::{self, DeclaredKind},
+    lines::LineReader,
     metadata,
-    operations::{List, Sent, SentChange, SentCheck, Sum, import_line::SentRecord},
-    patch::{Patch, Step},
-    prefer::Returned,
+    operations::{BoundedList, RawAdd, RawCheck, RawListChange, RawOperation, import_line::ImportLine},
+    patch::{Patch, PatchStep},
+    prefer::PreferReturn,
     query::Query,
-    trace::Trace,
+    trace::TraceContext,
 };
 use crate::{
-    app::Memory,
+    app::TenantMemory,
     http::{
         route::{Resource, Route},
         time,
     },
-    limits::fair_share::Shares,
+    limits::fair_share::SharePool,
     protocol::{json, problem::Failure},
-    state::{Command, Condition, Operation, Proposal, Reached, ScanRange, TenantId, Ttl, each_element},
+    state::{Command, Condition, Operation, Proposal, ScanPosition, ScanRange, TenantId, Ttl, each_element},
 };
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[
@@ -60,41 +60,41 @@ fn head(bytes: &[u8]) {
     }
     if let Ok(mut query) = Query::parse(target.query()) {
         let _ = (query.number("limit"), query.flag("reverse"));
-        match expiry::of_write(&mut query, || NOW_MS) {
-            Ok(Ttl::Until(moment)) => assert!(moment > NOW_MS),
+        match expiry::from_query(&mut query, || NOW_MS) {
+            Ok(Ttl::Until(time_ms)) => assert!(time_ms > NOW_MS),
             Ok(Ttl::For(length)) => assert!(length >= 1_000),
             Ok(Ttl::Default | Ttl::Never) | Err(_) => {}
         }
-        let _ = (key::all(&mut query), query.finish());
+        let _ = (key::parse_all(&mut query), query.finish());
     }
-    if let Ok(sent) = metadata::of_write(&headers) {
-        let mut shown = HeaderMap::new();
-        metadata::show(&sent, &mut shown);
+    if let Ok(sent) = metadata::from_headers(&headers) {
+        let mut emitted = HeaderMap::new();
+        metadata::to_headers(&sent, &mut emitted);
         assert_eq!(
-            metadata::of_write(&shown).as_ref().ok(),
+            metadata::from_headers(&emitted).as_ref().ok(),
             Some(&sent),
             "metadata comes back as it was sent"
         );
         let exported = sent.iter().cloned().collect();
         assert_eq!(
-            metadata::of_body(Some(exported), "").ok(),
+            metadata::from_body(Some(exported), "").ok(),
             Some(sent),
             "an import refuses what was exported"
         );
     }
-    if let Ok(Condition::Revision(revision)) = condition::of_write(&headers).map(|conditions| conditions.single) {
+    if let Ok(Condition::Revision(revision)) = condition::for_write(&headers).map(|conditions| conditions.single) {
         assert_ne!(revision, 0, "no record has it");
     }
-    let _ = condition::OfRead::parse(&headers).map(|conditions| conditions.judge(42));
-    if let Ok(Declared {
+    let _ = condition::ReadConditions::parse(&headers).map(|conditions| conditions.evaluate(42));
+    if let Ok(DeclaredKind {
         content_type: Some(text), ..
-    }) = Declared::of(&headers)
+    }) = DeclaredKind::parse(&headers)
     {
         assert!(kind::is_media_type(&text), "an import refuses what was exported");
     }
-    let _ = (headers::check(&headers, &[], &[]), Returned::preferred(&headers));
-    let _ = (Coding::of_body(&headers), Coding::of_answer(&headers));
-    assert_eq!(Trace::of(&headers).parent().len(), 55);
+    let _ = (headers::check(&headers, &[], &[]), PreferReturn::parse(&headers));
+    let _ = (Coding::for_request(&headers), Coding::for_response(&headers));
+    assert_eq!(TraceContext::from_headers(&headers).traceparent().len(), 55);
 }
 
 fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
@@ -107,8 +107,8 @@ fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
 fn key_of(target: &Uri) -> Option<String> {
     let mut query = Query::parse(target.query()).ok()?;
     match Route::parse(target.path()).ok()?.resource {
-        Resource::Key(raw) => key::of(Some(&raw), &mut query).ok(),
-        Resource::Keys => key::of(None, &mut query).ok(),
+        Resource::Key(raw) => key::parse(Some(&raw), &mut query).ok(),
+        Resource::Keys => key::parse(None, &mut query).ok(),
         _ => None,
     }
 }
@@ -119,26 +119,26 @@ fn cursor(bytes: &[u8]) {
     let mut lines = text.split('\n');
     let mut line = || lines.next().unwrap_or_default();
     let (sent, tenant) = (line(), line());
-    let mut given = || Some(line().to_owned()).filter(|text| !text.is_empty());
+    let mut optional = || Some(line().to_owned()).filter(|text| !text.is_empty());
     let range = ScanRange {
-        prefix: given(),
-        start: given(),
-        end: given(),
-        delimiter: given(),
+        prefix: optional(),
+        start: optional(),
+        end: optional(),
+        delimiter: optional(),
         ..ScanRange::default()
     };
-    if let Ok(reached) = cursor::parse(tenant, &range, sent) {
-        assert_eq!(cursor::after(tenant, &range, &reached), sent, "another text for the same place");
+    if let Ok(position) = cursor::decode(tenant, &range, sent) {
+        assert_eq!(cursor::encode(tenant, &range, &position), sent, "another text for the same place");
     }
-    let reached = Reached::Key(line().to_owned());
-    let ours = cursor::after(tenant, &range, &reached);
-    assert_eq!(cursor::parse(tenant, &range, &ours).ok(), Some(reached));
+    let position = ScanPosition::Key(line().to_owned());
+    let encoded = cursor::encode(tenant, &range, &position);
+    assert_eq!(cursor::decode(tenant, &range, &encoded).ok(), Some(position));
     assert!(
-        cursor::parse(&format!("{tenant}x"), &range, &ours).is_err(),
+        cursor::decode(&format!("{tenant}x"), &range, &encoded).is_err(),
         "it opens for another tenant"
     );
-    let turned = ScanRange { reverse: true, ..range };
-    assert!(cursor::parse(tenant, &turned, &ours).is_err(), "it opens another scan");
+    let reversed = ScanRange { reverse: true, ..range };
+    assert!(cursor::decode(tenant, &reversed, &encoded).is_err(), "it opens another scan");
 }
 
 /// A JSON body of any call that writes.
@@ -147,33 +147,33 @@ fn operations(bytes: &[u8]) {
     for form in canonical::forms(bytes) {
         assert!(serde_json::from_str::<&RawValue>(&form).is_ok(), "a canonical form is JSON");
     }
-    if let Ok(list) = json::parse::<List<Sent<'_>>>(&body) {
-        for sent in list.all(1_000).into_iter().flatten() {
-            logged(sent.operation(&body, "/ops/0", NOW_MS));
+    if let Ok(list) = json::parse::<BoundedList<RawOperation<'_>>>(&body) {
+        for sent in list.into_vec(1_000).into_iter().flatten() {
+            check_round_trip(sent.into_operation(&body, "/ops/0", NOW_MS));
         }
     }
-    if let Ok(sent) = json::parse::<SentRecord<'_>>(&body)
+    if let Ok(sent) = json::parse::<ImportLine<'_>>(&body)
         && let Ok(false) = sent.is_end()
-        && let Some(operation) = sent.operation(&body, NOW_MS).transpose()
+        && let Some(operation) = sent.into_operation(&body, NOW_MS).transpose()
     {
-        logged(operation);
+        check_round_trip(operation);
     }
     let key = || "k".to_owned();
-    if let Ok(sent) = json::parse::<SentChange<'_>>(&body) {
-        logged(sent.operation(&body, key(), Condition::None, NOW_MS));
+    if let Ok(sent) = json::parse::<RawListChange<'_>>(&body) {
+        check_round_trip(sent.into_operation(&body, key(), Condition::None, NOW_MS));
     }
-    if let Ok(sent) = json::parse::<Sum<'_>>(&body) {
-        logged(sent.operation(key(), Condition::None, NOW_MS));
+    if let Ok(sent) = json::parse::<RawAdd<'_>>(&body) {
+        check_round_trip(sent.into_operation(key(), Condition::None, NOW_MS));
     }
-    let _ = json::parse::<SentCheck>(&body).map(|sent| sent.check("/if/0"));
+    let _ = json::parse::<RawCheck>(&body).map(|sent| sent.into_check("/if/0"));
 }
 
 /// What is taken from a request is the same on every member.
-fn logged(operation: Result<Operation, Failure>) {
+fn check_round_trip(operation: Result<Operation, Failure>) {
     if let Ok(operation) = operation {
         let proposal = Proposal {
-            stamp_ms: NOW_MS,
-            command: Command::one(TenantId(1), operation),
+            time_ms: NOW_MS,
+            command: Command::single(TenantId(1), operation),
         };
         assert_eq!(Proposal::decode(&proposal.encode()).as_ref(), Ok(&proposal));
     }
@@ -188,8 +188,8 @@ fn patch(bytes: &[u8]) {
         return;
     }
     let parsed = |text: &str| serde_json::from_str::<Value>(text).ok();
-    if let Ok(steps) = json::parse::<Vec<Step<'_>>>(patch.as_bytes())
-        && let Ok(patched) = Patch::Steps(steps).apply(value)
+    if let Ok(steps) = json::parse::<Vec<PatchStep<'_>>>(patch.as_bytes())
+        && let Ok(patched) = Patch::Json(steps).apply(value)
     {
         assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "no JSON: {patched}");
     }
@@ -198,13 +198,13 @@ fn patch(bytes: &[u8]) {
     {
         assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "no JSON: {patched}");
         if let (Some(value), Some(patch)) = (parsed(value), parsed(patch)) {
-            assert_eq!(parsed(&patched), Some(merged(value, patch)), "RFC 7396");
+            assert_eq!(parsed(&patched), Some(reference_merge(value, patch)), "RFC 7396");
         }
     }
 }
 
 /// `MergePatch` as RFC 7396 writes it.
-fn merged(target: Value, patch: Value) -> Value {
+fn reference_merge(target: Value, patch: Value) -> Value {
     let Value::Object(patch) = patch else { return patch };
     let mut members = match target {
         Value::Object(members) => members,
@@ -213,7 +213,7 @@ fn merged(target: Value, patch: Value) -> Value {
     for (name, change) in patch {
         let old = members.remove(&name).unwrap_or_default();
         if !change.is_null() {
-            members.insert(name, merged(old, change));
+            members.insert(name, reference_merge(old, change));
         }
     }
     members.into()
@@ -221,7 +221,7 @@ fn merged(target: Value, patch: Value) -> Value {
 
 /// A value, of whatever kind it may be; and a moment.
 fn value(bytes: &[u8]) {
-    for kind in kind::fitting(bytes) {
+    for kind in kind::valid_kinds(bytes) {
         if kind == kvfleet_api::record::Kind::List {
             let mut elements = Vec::new();
             each_element(bytes, |element| elements.push(element.to_owned())).unwrap();
@@ -229,9 +229,9 @@ fn value(bytes: &[u8]) {
         }
     }
     if let Ok(text) = std::str::from_utf8(bytes)
-        && let Some(moment) = time::from_text(text)
+        && let Some(time_ms) = time::parse(text)
     {
-        assert_eq!(time::from_text(&time::to_text(moment)), Some(moment));
+        assert_eq!(time::parse(&time::format(time_ms)), Some(time_ms));
     }
 }
 
@@ -244,7 +244,7 @@ fn compressed(bytes: &[u8]) {
     // A body is read up to its limit: so few bytes may stand for gigabytes.
     for _ in 0..4 {
         match decoder.next(&mut input) {
-            Ok(Some(piece)) => assert!(piece.len() <= PIECE && !piece.is_empty()),
+            Ok(Some(chunk)) => assert!(chunk.len() <= CHUNK_BYTES && !chunk.is_empty()),
             Ok(None) => {
                 let _ = decoder.finish();
                 return;
@@ -256,31 +256,31 @@ fn compressed(bytes: &[u8]) {
 
 /// A body of lines that comes in parts; the first byte says how long they are.
 fn lines(bytes: &[u8]) {
-    const LONGEST: u64 = 256;
+    const MAX_LINE_BYTES: u64 = 256;
     let Some((part, bytes)) = bytes.split_first() else { return };
     let parts: Vec<_> = bytes
         .chunks(usize::from(*part) + 1)
         .map(|part| Ok::<_, std::io::Error>(Bytes::copy_from_slice(part)))
         .collect();
-    let mut whole = json::Transcoder::default();
-    let (Ok(start), Ok(end)) = (whole.push(bytes), whole.finish()) else {
+    let mut transcoder = json::Transcoder::default();
+    let (Ok(start), Ok(end)) = (transcoder.push(bytes), transcoder.finish()) else {
         return;
     };
     let text = [start.as_ref(), end.as_slice()].concat();
-    let mut upload = Upload::new(Body::from_stream(futures::stream::iter(parts)), &HeaderMap::new());
-    let (memory, waiting) = (Shares::new(1 << 30), Shares::new(10));
+    let mut body = RequestBody::new(Body::from_stream(futures::stream::iter(parts)), &HeaderMap::new());
+    let (memory, waiting) = (SharePool::new(1 << 30), SharePool::new(10));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
-        let mut lines = Lines::new(&mut upload, Memory::new(&memory, &waiting, TenantId(1)), LONGEST).unwrap();
-        let mut wanted = text.split(|byte| *byte == b'\n').peekable();
+        let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), MAX_LINE_BYTES).unwrap();
+        let mut expected = text.split(|byte| *byte == b'\n').peekable();
         while let Ok(line) = lines.next(|_| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
-            let next = wanted.next();
+            let next = expected.next();
             let Some(line) = line else {
-                assert!(next.is_none_or(<[u8]>::is_empty) && wanted.peek().is_none(), "lines are left out");
+                assert!(next.is_none_or(<[u8]>::is_empty) && expected.peek().is_none(), "lines are left out");
                 return;
             };
             assert_eq!(Some(line.as_ref()), next);
         }
-        assert!(wanted.any(|line| line.len() as u64 > LONGEST), "no line is too long");
+        assert!(expected.any(|line| line.len() as u64 > MAX_LINE_BYTES), "no line is too long");
     });
 }

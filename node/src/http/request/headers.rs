@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, Method, header};
 use kvfleet_api::header as kv;
 
-use super::refuse;
+use super::reject;
 use crate::protocol::problem::Failure;
 
 /// Refuses the standard headers that a write cannot ignore without losing data.
@@ -14,36 +14,36 @@ pub(in crate::http) fn check_write(method: &Method, headers: &HeaderMap) -> Resu
         return Ok(());
     }
     if headers.contains_key(header::IF_UNMODIFIED_SINCE) && !headers.contains_key(header::IF_MATCH) {
-        return Err(refuse::parameter("if-unmodified-since", "records have no such time; use If-Match"));
+        return Err(reject::parameter("if-unmodified-since", "records have no such time; use If-Match"));
     }
     if headers.contains_key(header::CONTENT_RANGE) {
-        return Err(refuse::parameter("content-range", "a value is written whole"));
+        return Err(reject::parameter("content-range", "a value is written whole"));
     }
     Ok(())
 }
 
 /// Refuses every header that asks for something this call does not do. `known` are the `KV-` headers that it obeys, and
 /// `Idempotency-Key` if it does.
-pub(in crate::http) fn check(headers: &HeaderMap, known: &[&str], conditions: &[HeaderName]) -> Result<(), Failure> {
+pub(in crate::http) fn check(headers: &HeaderMap, supported: &[&str], conditions: &[HeaderName]) -> Result<(), Failure> {
     for name in [&header::IF_MATCH, &header::IF_NONE_MATCH] {
         if headers.contains_key(name) && !conditions.contains(name) {
-            return Err(refuse::parameter(name.as_str(), "this call takes no such condition"));
+            return Err(reject::parameter(name.as_str(), "this call takes no such condition"));
         }
     }
-    if headers.contains_key(const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) }) && !known.contains(&kv::IDEMPOTENCY_KEY) {
-        return Err(refuse::parameter(
+    if headers.contains_key(const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) }) && !supported.contains(&kv::IDEMPOTENCY_KEY) {
+        return Err(reject::parameter(
             "Idempotency-Key",
             "it is for calls that write by POST or PATCH, but for an import; leave it out: this call may be repeated without, with a condition such as \
              If-Match where others write too",
         ));
     }
     for name in headers.keys().map(HeaderName::as_str).filter(|name| name.starts_with("kv-")) {
-        let obeyed = name == kv::TIMEOUT
-            || known
+        let is_supported = name == kv::TIMEOUT
+            || supported
                 .iter()
-                .any(|known| *known == name || (*known == kv::META_PREFIX && name.starts_with(kv::META_PREFIX)));
-        if !obeyed {
-            return Err(refuse::parameter(name, "this call knows no such header"));
+                .any(|supported| *supported == name || (*supported == kv::META_PREFIX && name.starts_with(kv::META_PREFIX)));
+        if !is_supported {
+            return Err(reject::parameter(name, "this call knows no such header"));
         }
     }
     Ok(())
@@ -54,10 +54,10 @@ pub(in crate::http) fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Re
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
-        return Err(refuse::parameter(name.as_str(), "the header may be sent once"));
+        return Err(reject::parameter(name.as_str(), "the header may be sent once"));
     }
     let text = value
         .to_str()
-        .map_err(|_| refuse::parameter(name.as_str(), "the header must be printable ASCII"))?;
+        .map_err(|_| reject::parameter(name.as_str(), "the header must be printable ASCII"))?;
     Ok(Some(text.trim()))
 }

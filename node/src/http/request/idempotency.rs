@@ -7,24 +7,24 @@ use axum::http::{HeaderMap, HeaderName, Method, header};
 use kvfleet_api::{Code, header as kv};
 use ring::digest::{Context, SHA256};
 
-use super::{call::Call, canonical, headers, refuse};
+use super::{canonical, context::RequestContext, headers, reject};
 use crate::{protocol::problem::Failure, state::RequestId};
 
 /// The longest key, bytes.
-const LONGEST: usize = 255;
+const MAX_KEY_BYTES: usize = 255;
 
 /// The key of this request, if it has one.
-fn key(headers: &HeaderMap) -> Result<Option<String>, Failure> {
+fn parse_key(headers: &HeaderMap) -> Result<Option<String>, Failure> {
     let Some(text) = headers::text(headers, &const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) })? else {
         return Ok(None);
     };
     let detail = "it is a string of 1 to 255 visible ASCII characters, such as \"6f1c9f0e\"; a random UUID for each new request is best";
-    let key = unquoted(text).filter(|key| (1..=LONGEST).contains(&key.len()));
-    key.map(Some).ok_or_else(|| refuse::parameter("Idempotency-Key", detail))
+    let key = unquote(text).filter(|key| (1..=MAX_KEY_BYTES).contains(&key.len()));
+    key.map(Some).ok_or_else(|| reject::parameter("Idempotency-Key", detail))
 }
 
 /// What stands in quotes, or the whole where there are none.
-fn unquoted(text: &str) -> Option<String> {
+fn unquote(text: &str) -> Option<String> {
     let Some(quoted) = text.strip_prefix('"') else {
         return text
             .bytes()
@@ -32,12 +32,12 @@ fn unquoted(text: &str) -> Option<String> {
             .then(|| text.to_owned());
     };
     let mut key = String::new();
-    let mut letters = quoted.chars();
+    let mut chars = quoted.chars();
     loop {
-        match letters.next()? {
-            '"' => return letters.as_str().is_empty().then_some(key),
-            '\\' => key.push(letters.next().filter(|letter| matches!(letter, '"' | '\\'))?),
-            letter => key.push(letter),
+        match chars.next()? {
+            '"' => return chars.as_str().is_empty().then_some(key),
+            '\\' => key.push(chars.next().filter(|character| matches!(character, '"' | '\\'))?),
+            character => key.push(character),
         }
     }
 }
@@ -81,20 +81,20 @@ impl RequestIds {
     }
 }
 
-impl Call {
+impl RequestContext {
     /// Computes the ids of this request. `shows_record` says whether the answer has the record.
-    pub(in crate::http) fn request_ids(&self, body: (&[u8], Payload<'_>), shows_record: bool) -> Result<RequestIds, Failure> {
-        let Some(key) = key(self.headers())? else {
+    pub(in crate::http) fn request_ids(&self, body: (&[u8], Payload<'_>), returns_record: bool) -> Result<RequestIds, Failure> {
+        let Some(key) = parse_key(self.headers())? else {
             return Ok(RequestIds(Vec::new()));
         };
-        let (key, uri) = (number([key.as_bytes()]), &self.head.uri);
-        let contents = contents(&self.head.method, uri.path(), uri.query(), self.headers(), body).into_iter();
+        let (key, uri) = (hash_parts([key.as_bytes()]), &self.head.uri);
+        let contents = content_hashes(&self.head.method, uri.path(), uri.query(), self.headers(), body).into_iter();
         Ok(RequestIds(
             contents
                 .map(|content| RequestId {
                     key,
                     content,
-                    shows_record,
+                    returns_record,
                 })
                 .collect(),
         ))
@@ -102,34 +102,40 @@ impl Call {
 }
 
 /// Hashes all that says what the request does. How it is acknowledged, how long its sender waits and which answer is preferred may differ.
-fn contents(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, (body, payload): (&[u8], Payload<'_>)) -> Vec<u128> {
-    let mut said: Vec<(&str, &[u8])> = headers
+fn content_hashes(
+    method: &Method,
+    path: &str,
+    query: Option<&str>,
+    headers: &HeaderMap,
+    (body, payload): (&[u8], Payload<'_>),
+) -> Vec<u128> {
+    let mut relevant: Vec<(&str, &[u8])> = headers
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_bytes()))
         .filter(|(name, _)| {
-            let decides = *name == header::CONTENT_TYPE || *name == header::IF_MATCH || name.starts_with("kv-");
-            decides && *name != kv::TIMEOUT
+            let is_relevant = *name == header::CONTENT_TYPE || *name == header::IF_MATCH || name.starts_with("kv-");
+            is_relevant && *name != kv::TIMEOUT
         })
         .collect();
-    said.sort_unstable();
-    let members = query.unwrap_or_default().split('&').filter(|member| !member.starts_with("ack="));
-    let mut members: Vec<&str> = members.collect();
-    let as_sent = content(method, path, &said, &members, body);
+    relevant.sort_unstable();
+    let params = query.unwrap_or_default().split('&').filter(|param| !param.starts_with("ack="));
+    let mut params: Vec<&str> = params.collect();
+    let as_sent = content_hash(method, path, &relevant, &params, body);
 
     // The canonical query is that of the clients: `timestamp` comes last, and no query is one empty member.
-    members.retain(|member| !member.is_empty());
-    members.sort_unstable_by_key(|member| (member.starts_with("timestamp="), *member));
-    members.resize(members.len().max(1), "");
+    params.retain(|param| !param.is_empty());
+    params.sort_unstable_by_key(|param| (param.starts_with("timestamp="), *param));
+    params.resize(params.len().max(1), "");
     if let Payload::Command(media) = payload {
-        said.retain(|(name, _)| *name != header::CONTENT_TYPE);
-        said.insert(0, ("content-type", media.as_bytes()));
+        relevant.retain(|(name, _)| *name != header::CONTENT_TYPE);
+        relevant.insert(0, ("content-type", media.as_bytes()));
     }
     let forms = match payload {
         Payload::Command(_) | Payload::JsonValue => canonical::forms(body),
         Payload::Opaque => Vec::new(),
     };
     let bodies = forms.iter().map(String::as_bytes).chain(forms.is_empty().then_some(body));
-    let mut contents: Vec<u128> = bodies.map(|body| content(method, path, &said, &members, body)).collect();
+    let mut contents: Vec<u128> = bodies.map(|body| content_hash(method, path, &relevant, &params, body)).collect();
     // Any retry finds a canonical hash. If the hash as sent is one, it is the best to store: members of 5c8ae2d find it too.
     match contents.iter().position(|content| *content == as_sent) {
         Some(position) => contents.swap(0, position),
@@ -138,20 +144,15 @@ fn contents(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMa
     contents
 }
 
-fn content(method: &Method, path: &str, headers: &[(&str, &[u8])], query: &[&str], body: &[u8]) -> u128 {
+fn content_hash(method: &Method, path: &str, headers: &[(&str, &[u8])], query: &[&str], body: &[u8]) -> u128 {
     let count = headers.len().to_be_bytes();
     let parts = [method.as_str().as_bytes(), path.as_bytes(), count.as_slice()].into_iter();
     let headers = headers.iter().flat_map(|(name, value)| [name.as_bytes(), *value]);
-    number(
-        parts
-            .chain(headers)
-            .chain(query.iter().map(|member| member.as_bytes()))
-            .chain([body]),
-    )
+    hash_parts(parts.chain(headers).chain(query.iter().map(|param| param.as_bytes())).chain([body]))
 }
 
 /// A number for which no other parts can be found.
-fn number<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> u128 {
+fn hash_parts<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> u128 {
     let mut context = Context::new(&SHA256);
     for part in parts {
         context.update(&part.len().to_be_bytes());
@@ -173,18 +174,18 @@ mod tests {
 
     fn parsed(text: &str) -> Option<String> {
         let header = (HeaderName::from_static(kv::IDEMPOTENCY_KEY), HeaderValue::from_str(text).unwrap());
-        key(&[header].into_iter().collect()).ok().flatten()
+        parse_key(&[header].into_iter().collect()).ok().flatten()
     }
 
     #[test]
-    fn a_key_may_have_quotes_or_none() {
-        for (text, wanted) in [
+    fn key_may_be_quoted_or_bare() {
+        for (text, expected) in [
             ("\"8e03978e-40d5-43e8\"", "8e03978e-40d5-43e8"),
             ("8e03978e-40d5-43e8", "8e03978e-40d5-43e8"),
             ("  \"a b, c\"", "a b, c"),
             (r#""a\"b\\""#, r#"a"b\"#),
         ] {
-            assert_eq!(parsed(text).as_deref(), Some(wanted), "{text}");
+            assert_eq!(parsed(text).as_deref(), Some(expected), "{text}");
         }
         for text in ["", "\"\"", "\"a", "a\"", "\"a\"b", "\"a\";p=1", "a b", "a,b", r#""a\b""#] {
             assert_eq!(parsed(text), None, "{text}");
@@ -194,7 +195,7 @@ mod tests {
 
     /// The hash of 5c8ae2d is written out here: it is stored, and both releases must compute the same.
     #[test]
-    fn the_hash_of_the_previous_release_is_found_and_usually_stored() {
+    fn previous_release_hash_is_found_and_usually_stored() {
         let headers = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]
             .into_iter()
             .collect();
@@ -214,7 +215,7 @@ mod tests {
             (r#"{ "min": 0, "add": 1 }"#, false),
         ] {
             let count = 1_usize.to_be_bytes();
-            let released = number([
+            let released = hash_parts([
                 &b"POST"[..],
                 b"/a",
                 &count,
@@ -223,19 +224,19 @@ mod tests {
                 b"",
                 body.as_bytes(),
             ]);
-            let contents = contents(&Method::POST, "/a", None, &headers, (body.as_bytes(), Payload::JSON));
+            let contents = content_hashes(&Method::POST, "/a", None, &headers, (body.as_bytes(), Payload::JSON));
             assert!(contents.contains(&released), "{body}");
             assert_eq!(contents[0] == released, is_stored, "{body}");
         }
     }
 
     #[test]
-    fn only_what_the_request_does_counts() {
-        let of = |path: &str, query: &str, headers: &[(&'static str, &'static str)], body: &str| {
+    fn hash_covers_only_the_effect_of_a_request() {
+        let hash = |path: &str, query: &str, headers: &[(&'static str, &'static str)], body: &str| {
             let pairs = headers
                 .iter()
                 .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-            contents(
+            content_hashes(
                 &Method::POST,
                 path,
                 Some(query),
@@ -243,10 +244,10 @@ mod tests {
                 (body.as_bytes(), Payload::Opaque),
             )[0]
         };
-        let first = of("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b");
+        let first = hash("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b");
         assert_eq!(
             first,
-            of(
+            hash(
                 "/a",
                 "ttl=5&ack=all",
                 &[
@@ -259,11 +260,11 @@ mod tests {
             )
         );
         for other in [
-            of("/b", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b"),
-            of("/a", "ttl=6", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b"),
-            of("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "2")], "b"),
-            of("/a", "ttl=5", &[("kv-kind", "json")], "b"),
-            of("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "c"),
+            hash("/b", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b"),
+            hash("/a", "ttl=6", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b"),
+            hash("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "2")], "b"),
+            hash("/a", "ttl=5", &[("kv-kind", "json")], "b"),
+            hash("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "c"),
         ] {
             assert_ne!(first, other);
         }

@@ -5,41 +5,41 @@ use kvfleet_api::{Code, path::TENANTS};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::{
-    query::{Query, escapes_are_whole},
-    refuse,
+    query::{Query, has_valid_escapes},
+    reject,
 };
 use crate::protocol::problem::Failure;
 
 /// Everything but RFC 3986's unreserved characters and `/`.
-const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
+const PATH_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
 /// A longer key goes into `Location` as base64url, at most 2,731 bytes: nginx answers 502 if the response headers exceed 4 KiB.
 const MAX_PERCENT_ENCODED: usize = 3 << 10;
 
 /// The key that a request for one record names: in its path, or as `key=`; as base64url with `key_encoding=base64url`.
-pub(in crate::http) fn of(in_path: Option<&str>, query: &mut Query) -> Result<String, Failure> {
-    let named = query.take("key")?;
+pub(in crate::http) fn parse(path_key: Option<&str>, query: &mut Query) -> Result<String, Failure> {
+    let in_query = query.take("key")?;
     let encoding = query.take("key_encoding")?;
-    let text = match (in_path, named) {
+    let text = match (path_key, in_query) {
         (Some(raw), None) => decode(raw)?,
         (None, Some(key)) => key,
-        (Some(_), Some(_)) => return Err(refuse::parameter("key", "the path names a key already; leave key= out")),
+        (Some(_), Some(_)) => return Err(reject::parameter("key", "the path names a key already; leave key= out")),
         (None, None) => {
             let detail = "this call is for one record: put its key after /keys/, or give it as key=";
-            return Err(refuse::parameter("key", detail));
+            return Err(reject::parameter("key", detail));
         }
     };
-    plain(text, encoding.as_deref())
+    apply_encoding(text, encoding.as_deref())
 }
 
 /// The keys of a request for many records, in their order: each as `key=`, all encoded alike.
-pub(in crate::http) fn all(query: &mut Query) -> Result<Vec<String>, Failure> {
+pub(in crate::http) fn parse_all(query: &mut Query) -> Result<Vec<String>, Failure> {
     let encoding = query.take("key_encoding")?;
-    let named = query.take_all("key").into_iter();
-    named.map(|text| plain(text, encoding.as_deref())).collect()
+    let in_query = query.take_all("key").into_iter();
+    in_query.map(|text| apply_encoding(text, encoding.as_deref())).collect()
 }
 
-fn plain(text: String, encoding: Option<&str>) -> Result<String, Failure> {
+fn apply_encoding(text: String, encoding: Option<&str>) -> Result<String, Failure> {
     let key = match encoding {
         None => text,
         Some("base64url") => {
@@ -48,7 +48,7 @@ fn plain(text: String, encoding: Option<&str>) -> Result<String, Failure> {
                 .map_err(|_| invalid("the key is no base64url, as key_encoding says"))?;
             String::from_utf8(bytes).map_err(|_| invalid("the key must be UTF-8"))?
         }
-        Some(_) => return Err(refuse::parameter("key_encoding", "the only encoding is base64url")),
+        Some(_) => return Err(reject::parameter("key_encoding", "the only encoding is base64url")),
     };
     check(key)
 }
@@ -66,7 +66,7 @@ fn check(key: String) -> Result<String, Failure> {
 
 /// Percent-decodes once. `+` is itself: this is a path, no form.
 pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
-    if !escapes_are_whole(raw) {
+    if !has_valid_escapes(raw) {
         return Err(invalid(
             "a `%` in the path must be followed by two hexadecimal digits; `%` itself is %25",
         ));
@@ -80,15 +80,15 @@ pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
 /// Where the record is, for `Location`.
 pub(in crate::http) fn location(tenant: &str, key: &str) -> String {
     // A client's URL library would resolve dot segments; in a query they stay.
-    let place = if key.split('/').any(|segment| matches!(segment, "." | "..")) {
+    let suffix = if key.split('/').any(|segment| matches!(segment, "." | "..")) {
         format!("?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC))
     } else {
-        format!("/{}", utf8_percent_encode(key, IN_PATH))
+        format!("/{}", utf8_percent_encode(key, PATH_ESCAPES))
     };
-    if place.len() > MAX_PERCENT_ENCODED {
+    if suffix.len() > MAX_PERCENT_ENCODED {
         return format!("{TENANTS}{tenant}/keys/{}?key_encoding=base64url", URL_SAFE_NO_PAD.encode(key));
     }
-    format!("{TENANTS}{tenant}/keys{place}")
+    format!("{TENANTS}{tenant}/keys{suffix}")
 }
 
 fn invalid(detail: &str) -> Failure {
@@ -99,17 +99,17 @@ fn invalid(detail: &str) -> Failure {
 mod tests {
     use super::*;
 
-    fn key(in_path: Option<&str>, query: &str) -> Result<String, Code> {
+    fn key(path_key: Option<&str>, query: &str) -> Result<String, Code> {
         let mut query = Query::parse(Some(query)).map_err(|failure| failure.0.code)?;
-        let key = of(in_path, &mut query).map_err(|failure| failure.0.code)?;
+        let key = parse(path_key, &mut query).map_err(|failure| failure.0.code)?;
         query.finish().map_err(|failure| failure.0.code)?;
         Ok(key)
     }
 
     /// covers row 79
     #[test]
-    fn a_key_is_decoded_once_and_otherwise_kept() {
-        for (raw, wanted) in [
+    fn key_is_decoded_exactly_once() {
+        for (raw, expected) in [
             ("a", "a"),
             ("a/b", "a/b"),
             ("a%2Fb", "a/b"),
@@ -125,7 +125,7 @@ mod tests {
             ("ü", "ü"),
             ("%25", "%"),
         ] {
-            assert_eq!(key(Some(raw), "").as_deref(), Ok(wanted), "{raw}");
+            assert_eq!(key(Some(raw), "").as_deref(), Ok(expected), "{raw}");
         }
         for raw in ["", "%00", "a%00b", "%FF", "%C3", "%", "%2", "%zz", "%é"] {
             assert_eq!(key(Some(raw), ""), Err(Code::InvalidKey), "{raw}");
@@ -134,7 +134,7 @@ mod tests {
 
     /// covers row 79
     #[test]
-    fn a_key_may_come_in_the_query_or_as_base64url() {
+    fn key_may_be_in_the_query_or_base64url() {
         assert_eq!(key(None, "key=a%2Fb").as_deref(), Ok("a/b"));
         assert_eq!(key(None, "key=../a").as_deref(), Ok("../a"));
         assert_eq!(key(None, "key=a+b").as_deref(), Ok("a b"), "a query is a form: + is a space");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_location_leads_back_to_the_key() {
+    fn location_round_trips() {
         for text in ["a", "a/b", "a b", "ü%", "a//b/", "?#", "+"] {
             let location = location("acme", text);
             let raw = location.strip_prefix("/api/v1/tenants/acme/keys/").unwrap();

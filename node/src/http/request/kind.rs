@@ -5,30 +5,30 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use kvfleet_api::{Code, header as kv};
 use serde::de::IgnoredAny;
 
-use super::{headers, refuse};
+use super::{headers, reject};
 use crate::{
     protocol::problem::Failure,
-    state::{Kind, each_element, number},
+    state::{Kind, each_element, parse_counter},
 };
 
 /// The media type of an envelope.
-pub(in crate::http) const ITEM: &str = "application/vnd.kv.item+json";
+pub(in crate::http) const ITEM_TYPE: &str = "application/vnd.kv.item+json";
 
 /// A media type is kept with the record and charged to no quota, so it is short.
-const LONGEST_TYPE: usize = 256;
+const MAX_TYPE_BYTES: usize = 256;
 
 /// Objects and lists that a JSON value may have inside each other: as many as serde and a patch go into. Most programs that read JSON have a limit
 /// of that kind, or run out of stack.
-pub(in crate::http) const DEPTH: usize = 128;
+pub(in crate::http) const MAX_DEPTH: usize = 128;
 
 /// What the head of a write says of its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::http) struct Declared {
+pub(in crate::http) struct DeclaredKind {
     pub(in crate::http) kind: Kind,
     pub(in crate::http) content_type: Option<String>,
 }
 
-impl Declared {
+impl DeclaredKind {
     /// Converts a JSON value or a list to UTF-8 without a byte order mark. Other kinds keep their bytes, and so does a value whose media
     /// type names UTF-16, because that type would be stored with it.
     pub(in crate::http) fn decode(&self, value: bytes::Bytes) -> Result<bytes::Bytes, Failure> {
@@ -40,24 +40,24 @@ impl Declared {
     }
 
     /// Before the body is read.
-    pub(in crate::http) fn of(headers: &HeaderMap) -> Result<Self, Failure> {
+    pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Self, Failure> {
         let content_type = headers::text(headers, &header::CONTENT_TYPE)?;
-        if content_type.is_some_and(|text| text.len() > LONGEST_TYPE) {
-            return Err(refuse::parameter(
+        if content_type.is_some_and(|text| text.len() > MAX_TYPE_BYTES) {
+            return Err(reject::parameter(
                 "Content-Type",
-                format!("it may have at most {LONGEST_TYPE} characters"),
+                format!("it may have at most {MAX_TYPE_BYTES} characters"),
             ));
         }
         let media = content_type.map(media_type).unwrap_or_default();
-        if media == ITEM {
+        if media == ITEM_TYPE {
             let detail = "a write takes the value itself, not an envelope";
-            return Err(refuse::pointed(Code::UnsupportedMediaType, "Content-Type", detail));
+            return Err(reject::field(Code::UnsupportedMediaType, "Content-Type", detail));
         }
         let kind = match headers::text(headers, &HeaderName::from_static(kv::KIND))? {
-            None => of_media(&media),
-            Some(name) => Kind::parse(name).ok_or_else(|| refuse::parameter("KV-Kind", "it is string, json, bytes, counter or list"))?,
+            None => kind_for_media(&media),
+            Some(name) => Kind::parse(name).ok_or_else(|| reject::parameter("KV-Kind", "it is string, json, bytes, counter or list"))?,
         };
-        Ok(Declared {
+        Ok(DeclaredKind {
             kind,
             content_type: content_type.map(str::to_owned),
         })
@@ -67,7 +67,7 @@ impl Declared {
 /// Whether a media type that came in a body can go out as a header.
 pub(in crate::http) fn is_media_type(text: &str) -> bool {
     // No more is asked of it than of a header: what was taken from there comes back in an import.
-    text.len() <= LONGEST_TYPE && text.trim() == text && HeaderValue::from_str(text).is_ok() && media_type(text) != ITEM
+    text.len() <= MAX_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok() && media_type(text) != ITEM_TYPE
 }
 
 /// Refuses a body that says to be something else than JSON.
@@ -76,78 +76,78 @@ pub(in crate::http) fn check_json(headers: &HeaderMap) -> Result<(), Failure> {
 }
 
 /// Refuses a body that says to be something else than this.
-pub(in crate::http) fn check_media(headers: &HeaderMap, wanted: &str) -> Result<(), Failure> {
+pub(in crate::http) fn check_media(headers: &HeaderMap, expected: &str) -> Result<(), Failure> {
     let media = headers::text(headers, &header::CONTENT_TYPE)?.map(media_type);
-    if media.is_none_or(|media| media == wanted) {
+    if media.is_none_or(|media| media == expected) {
         return Ok(());
     }
-    let detail = format!("this call takes {wanted}");
-    Err(refuse::pointed(Code::UnsupportedMediaType, "Content-Type", detail))
+    let detail = format!("this call takes {expected}");
+    Err(reject::field(Code::UnsupportedMediaType, "Content-Type", detail))
 }
 
 /// Whether a value is of this kind.
 pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
-    let refuse = |detail: String| Failure::new(Code::InvalidBody, detail).pointer("");
+    let reject = |detail: String| Failure::new(Code::InvalidBody, detail).pointer("");
     if kind == Kind::Bytes {
         return Ok(());
     }
     let text = std::str::from_utf8(value).map_err(|error| {
-        let at = error.valid_up_to();
-        refuse(format!(
-            "the value is not UTF-8 (byte {at}); send it with KV-Kind: bytes, or convert it"
+        let offset = error.valid_up_to();
+        reject(format!(
+            "the value is not UTF-8 (byte {offset}); send it with KV-Kind: bytes, or convert it"
         ))
     })?;
     if kind == Kind::Json {
-        let no_json = |error| {
-            refuse(format!(
+        let not_json = |error| {
+            reject(format!(
                 "the value is no JSON: {error}; send it with KV-Kind: string, or correct it"
             ))
         };
-        serde_json::from_str::<IgnoredAny>(text).map_err(no_json)?;
+        serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
         if is_too_deep(value) {
-            return Err(refuse(format!(
-                "the value is more than {DEPTH} objects and lists deep; send it with KV-Kind: string, or make it flatter"
+            return Err(reject(format!(
+                "the value is more than {MAX_DEPTH} objects and lists deep; send it with KV-Kind: string, or make it flatter"
             )));
         }
     }
     if kind == Kind::List {
-        let no_list = |error| {
-            refuse(format!(
+        let not_list = |error| {
+            reject(format!(
                 "a list is a JSON array of strings: {error}; correct it, or send it with KV-Kind: json"
             ))
         };
-        each_element(value, |_| {}).map_err(no_list)?;
+        each_element(value, |_| {}).map_err(not_list)?;
     }
-    if kind == Kind::Counter && number(value).is_none() {
-        return Err(refuse(
+    if kind == Kind::Counter && parse_counter(value).is_none() {
+        return Err(reject(
             "a counter is a whole number of 64 bits, such as -17, without a plus or leading zeros".to_owned(),
         ));
     }
     Ok(())
 }
 
-/// Whether JSON goes deeper than [`DEPTH`].
+/// Whether JSON goes deeper than [`MAX_DEPTH`].
 pub(in crate::http) fn is_too_deep(json: &[u8]) -> bool {
     // Nearly every value has no more of them in all.
-    if json.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= DEPTH {
+    if json.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= MAX_DEPTH {
         return false;
     }
-    let (mut depth, mut in_text, mut is_escaped) = (0_usize, false, false);
+    let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
     json.iter().any(|byte| {
         match byte {
             _ if is_escaped => is_escaped = false,
             b'\\' => is_escaped = true,
-            b'"' => in_text = !in_text,
-            b'[' | b'{' if !in_text => depth += 1,
-            b']' | b'}' if !in_text => depth = depth.saturating_sub(1),
+            b'"' => in_string = !in_string,
+            b'[' | b'{' if !in_string => depth += 1,
+            b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
             _ => {}
         }
-        depth > DEPTH
+        depth > MAX_DEPTH
     })
 }
 
 /// The kinds that a value may be of.
-pub(in crate::http) fn fitting(value: &[u8]) -> Vec<Kind> {
+pub(in crate::http) fn valid_kinds(value: &[u8]) -> Vec<Kind> {
     Kind::ALL.iter().copied().filter(|kind| check(*kind, value).is_ok()).collect()
 }
 
@@ -156,7 +156,7 @@ pub(in crate::http) fn media_type(text: &str) -> String {
     text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-fn of_media(media: &str) -> Kind {
+fn kind_for_media(media: &str) -> Kind {
     if media.starts_with("text/") {
         Kind::String
     } else if media == "application/json" || media.ends_with("+json") {
@@ -184,14 +184,14 @@ mod tests {
         let headers = pairs
             .iter()
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        Declared::of(&headers.collect())
+        DeclaredKind::parse(&headers.collect())
             .map(|declared| declared.kind)
             .map_err(|failure| failure.0.code)
     }
 
     #[test]
-    fn the_header_wins_over_the_media_type() {
-        for (pairs, wanted) in [
+    fn kind_header_overrides_the_media_type() {
+        for (pairs, expected) in [
             (&[][..], Ok(Kind::Bytes)),
             (&[("content-type", "text/plain")], Ok(Kind::String)),
             (&[("content-type", "Text/HTML; charset=utf-8")], Ok(Kind::String)),
@@ -205,23 +205,23 @@ mod tests {
             (&[("kv-kind", "string")], Ok(Kind::String)),
             (&[("kv-kind", "list")], Ok(Kind::List)),
             (&[("kv-kind", "set")], Err(Code::InvalidParameter)),
-            (&[("content-type", ITEM)], Err(Code::UnsupportedMediaType)),
+            (&[("content-type", ITEM_TYPE)], Err(Code::UnsupportedMediaType)),
         ] {
-            assert_eq!(declared(pairs), wanted, "{pairs:?}");
+            assert_eq!(declared(pairs), expected, "{pairs:?}");
         }
     }
 
     /// covers row 44
     #[test]
-    fn a_value_must_fit_its_kind() {
+    fn value_must_match_its_kind() {
         let fits = |kind, value: &[u8]| check(kind, value).is_ok();
         assert!(fits(Kind::String, "ü".as_bytes()) && fits(Kind::String, b"") && fits(Kind::Bytes, &[0xff]));
         assert!(fits(Kind::Json, b" {\"a\": 1e999, \"a\": 2} ") && fits(Kind::Json, b"null"));
         assert!(fits(Kind::List, b" [\"a\", \"\"] ") && fits(Kind::List, b"[]"));
         let deep = |levels| "[".repeat(levels) + "\"\\\"[{\"" + &"]".repeat(levels);
-        assert!(fits(Kind::Json, deep(DEPTH).as_bytes()) && !fits(Kind::Json, deep(DEPTH + 1).as_bytes()));
+        assert!(fits(Kind::Json, deep(MAX_DEPTH).as_bytes()) && !fits(Kind::Json, deep(MAX_DEPTH + 1).as_bytes()));
         assert!(
-            fits(Kind::Json, format!("[{}1]", "[],".repeat(DEPTH)).as_bytes()),
+            fits(Kind::Json, format!("[{}1]", "[],".repeat(MAX_DEPTH)).as_bytes()),
             "many, and not deep"
         );
         for (kind, value) in [

@@ -10,57 +10,57 @@ use serde::{
     de::{Error as _, MapAccess, Visitor},
 };
 
-use super::refuse;
+use super::reject;
 use crate::protocol::{json::invalid, problem::Failure};
 
 /// The metadata that a write sends.
-pub(in crate::http) fn of_write(headers: &HeaderMap) -> Result<Vec<(String, String)>, Failure> {
+pub(in crate::http) fn from_headers(headers: &HeaderMap) -> Result<Vec<(String, String)>, Failure> {
     let mut metadata = Vec::new();
     for (name, value) in headers {
         let Some(short) = name.as_str().strip_prefix(kv::META_PREFIX) else {
             continue;
         };
         if short.is_empty() {
-            return Err(refuse::parameter("KV-Meta-", "a name must follow the prefix"));
+            return Err(reject::parameter("KV-Meta-", "a name must follow the prefix"));
         }
-        let value = std::str::from_utf8(value.as_bytes()).map_err(|_| refuse::parameter(name.as_str(), "the value must be UTF-8"))?;
+        let value = std::str::from_utf8(value.as_bytes()).map_err(|_| reject::parameter(name.as_str(), "the value must be UTF-8"))?;
         metadata.push((short.to_owned(), value.to_owned()));
     }
     add_object(headers, &mut metadata)?;
     metadata.sort();
     let repeated = |name: &&HeaderName| name.as_str().starts_with(kv::META_PREFIX) && headers.get_all(*name).iter().nth(1).is_some();
     match headers.keys().find(repeated) {
-        Some(name) => Err(refuse::parameter(name.as_str(), "the header may be sent once")),
+        Some(name) => Err(reject::parameter(name.as_str(), "the header may be sent once")),
         None => Ok(metadata),
     }
 }
 
 /// Adds the entries of `KV-Metadata`, a JSON object. It passes proxies that drop header names with `_` or `.`.
 fn add_object(headers: &HeaderMap, metadata: &mut Vec<(String, String)>) -> Result<(), Failure> {
-    let refuse = |detail: String| refuse::parameter("KV-Metadata", detail);
+    let reject = |detail: String| reject::parameter("KV-Metadata", detail);
     for value in headers.get_all(kv::METADATA) {
         let mut json = serde_json::Deserializer::from_slice(value.as_bytes());
-        let object = match (texts(&mut json), json.end()) {
+        let object = match (string_map(&mut json), json.end()) {
             (Ok(Some(object)), Ok(())) => object,
             _ => {
-                return Err(refuse(
+                return Err(reject(
                     r#"write a JSON object of strings, each name once: {"owner_id":"7"}"#.to_owned(),
                 ));
             }
         };
         if let Some((name, _)) = metadata.iter().find(|(name, _)| object.contains_key(name)) {
-            return Err(refuse(format!("another header sets `{name}` too; send it once")));
+            return Err(reject(format!("another header sets `{name}` too; send it once")));
         }
-        metadata.extend(of_body(Some(object), "").map_err(|Failure(problem)| refuse(problem.detail))?);
+        metadata.extend(from_body(Some(object), "").map_err(|Failure(problem)| reject(problem.detail))?);
     }
     Ok(())
 }
 
 /// Texts by name, each name once.
-pub(super) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
-    struct Texts;
+pub(super) fn string_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
+    struct MapVisitor;
 
-    impl<'de> Visitor<'de> for Texts {
+    impl<'de> Visitor<'de> for MapVisitor {
         type Value = Option<BTreeMap<String, String>>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -71,34 +71,34 @@ pub(super) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option
             Ok(None)
         }
 
-        fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-            let mut texts = BTreeMap::new();
-            while let Some((name, text)) = members.next_entry::<String, String>()? {
-                if texts.insert(name, text).is_some() {
+        fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
+            let mut string_map = BTreeMap::new();
+            while let Some((name, text)) = entries.next_entry::<String, String>()? {
+                if string_map.insert(name, text).is_some() {
                     return Err(A::Error::custom("a name is there twice"));
                 }
             }
-            Ok(Some(texts))
+            Ok(Some(string_map))
         }
     }
-    deserializer.deserialize_any(Texts)
+    deserializer.deserialize_any(MapVisitor)
 }
 
 /// The metadata of an envelope that stands at `at`. Only what can go out as a header comes in.
-pub(in crate::http) fn of_body(meta: Option<BTreeMap<String, String>>, at: &str) -> Result<Vec<(String, String)>, Failure> {
+pub(in crate::http) fn from_body(meta: Option<BTreeMap<String, String>>, pointer: &str) -> Result<Vec<(String, String)>, Failure> {
     let meta = meta.unwrap_or_default();
     for (name, value) in &meta {
-        let at = format!("{at}/meta/{}", name.replace('~', "~0").replace('/', "~1"));
+        let pointer = format!("{pointer}/meta/{}", name.replace('~', "~0").replace('/', "~1"));
         let header = HeaderName::try_from(format!("{}{name}", kv::META_PREFIX));
         if name.is_empty() || header.is_err() || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(invalid(
-                &at,
+                &pointer,
                 "a name is part of a header's: lower case letters, digits, `-`, `_` and `.`",
             ));
         }
         if value.trim_matches([' ', '\t']) != value || HeaderValue::from_bytes(value.as_bytes()).is_err() {
             return Err(invalid(
-                &at,
+                &pointer,
                 "it travels as a header, so it has no line breaks, and no spaces at its ends",
             ));
         }
@@ -107,7 +107,7 @@ pub(in crate::http) fn of_body(meta: Option<BTreeMap<String, String>>, at: &str)
 }
 
 /// Adds a record's metadata to an answer.
-pub(in crate::http) fn show(metadata: &[(String, String)], headers: &mut HeaderMap) {
+pub(in crate::http) fn to_headers(metadata: &[(String, String)], headers: &mut HeaderMap) {
     for (name, value) in metadata {
         let name = HeaderName::try_from(format!("{}{name}", kv::META_PREFIX));
         // What came as a header goes as one.

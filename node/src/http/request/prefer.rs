@@ -5,16 +5,16 @@ use axum::http::HeaderMap;
 
 /// What the answer to a write brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http) enum Returned {
+pub(in crate::http) enum PreferReturn {
     /// Headers only.
     Minimal,
     /// The record's envelope.
     Representation,
 }
 
-impl Returned {
+impl PreferReturn {
     /// What the caller prefers, if it says so. The first one counts.
-    pub(in crate::http) fn preferred(headers: &HeaderMap) -> Option<Self> {
+    pub(in crate::http) fn parse(headers: &HeaderMap) -> Option<Self> {
         let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split([',', ';'])).find_map(|preference| {
             let (name, value) = preference.split_once('=')?;
@@ -22,18 +22,18 @@ impl Returned {
                 return None;
             }
             match value.trim().trim_matches('"') {
-                "minimal" => Some(Returned::Minimal),
-                "representation" => Some(Returned::Representation),
+                "minimal" => Some(PreferReturn::Minimal),
+                "representation" => Some(PreferReturn::Representation),
                 _ => None,
             }
         })
     }
 
     /// As it is confirmed.
-    pub(in crate::http) fn applied(self) -> &'static str {
+    pub(in crate::http) fn as_str(self) -> &'static str {
         match self {
-            Returned::Minimal => "return=minimal",
-            Returned::Representation => "return=representation",
+            PreferReturn::Minimal => "return=minimal",
+            PreferReturn::Representation => "return=representation",
         }
     }
 }
@@ -45,19 +45,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_preference_that_is_understood_counts() {
-        for (value, wanted) in [
-            ("return=minimal", Some(Returned::Minimal)),
-            ("kv-details, Return = \"representation\"", Some(Returned::Representation)),
+    fn first_known_preference_wins() {
+        for (value, expected) in [
+            ("return=minimal", Some(PreferReturn::Minimal)),
+            ("kv-details, Return = \"representation\"", Some(PreferReturn::Representation)),
             (
                 "respond-async; return=representation, return=minimal",
-                Some(Returned::Representation),
+                Some(PreferReturn::Representation),
             ),
             ("return=everything", None),
             ("return", None),
         ] {
             let headers = [(HeaderName::from_static("prefer"), HeaderValue::from_static(value))];
-            assert_eq!(Returned::preferred(&headers.into_iter().collect()), wanted, "{value}");
+            assert_eq!(PreferReturn::parse(&headers.into_iter().collect()), expected, "{value}");
         }
     }
 }

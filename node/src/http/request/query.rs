@@ -3,43 +3,43 @@
 
 use percent_encoding::percent_decode;
 
-use super::refuse;
+use super::reject;
 use crate::protocol::problem::Failure;
 
 /// The members that have not been taken yet.
 pub(in crate::http) struct Query {
-    members: Vec<(String, String)>,
+    params: Vec<(String, String)>,
 }
 
 impl Query {
     pub(in crate::http) fn parse(query: Option<&str>) -> Result<Self, Failure> {
         let pairs = query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
-        let members = pairs.map(|pair| {
+        let params = pairs.map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Ok((decode(name, name)?, decode(name, value)?))
         });
         Ok(Query {
-            members: members.collect::<Result<_, Failure>>()?,
+            params: params.collect::<Result<_, Failure>>()?,
         })
     }
 
     /// The value of the only member of this name.
     pub(in crate::http) fn take(&mut self, name: &str) -> Result<Option<String>, Failure> {
-        let Some(at) = self.members.iter().position(|(found, _)| found == name) else {
+        let Some(index) = self.params.iter().position(|(key, _)| key == name) else {
             return Ok(None);
         };
-        let (_, value) = self.members.remove(at);
-        if self.members.iter().any(|(found, _)| found == name) {
-            return Err(refuse::parameter(name, "it may be given once"));
+        let (_, value) = self.params.remove(index);
+        if self.params.iter().any(|(key, _)| key == name) {
+            return Err(reject::parameter(name, "it may be given once"));
         }
         Ok(Some(value))
     }
 
     /// The values of all members of this name, in their order.
     pub(in crate::http) fn take_all(&mut self, name: &str) -> Vec<String> {
-        let all = std::mem::take(&mut self.members).into_iter();
-        let (taken, left): (Vec<_>, Vec<_>) = all.partition(|(found, _)| found == name);
-        self.members = left;
+        let all = std::mem::take(&mut self.params).into_iter();
+        let (taken, rest): (Vec<_>, Vec<_>) = all.partition(|(key, _)| key == name);
+        self.params = rest;
         taken.into_iter().map(|(_, value)| value).collect()
     }
 
@@ -48,21 +48,21 @@ impl Query {
         let Some(text) = self.take(name)? else { return Ok(None) };
         let number = text
             .parse()
-            .map_err(|_| refuse::parameter(name, "it is a whole number, in decimal digits"))?;
+            .map_err(|_| reject::parameter(name, "it is a whole number, in decimal digits"))?;
         Ok(Some(number))
     }
 
     /// A boolean in any common spelling; false if absent.
     pub(in crate::http) fn flag(&mut self, name: &str) -> Result<bool, Failure> {
         let Some(text) = self.take(name)? else { return Ok(false) };
-        kvfleet_units::boolean::parse(&text).map_err(|_| refuse::parameter(name, "it is true or false"))
+        kvfleet_units::boolean::parse(&text).map_err(|_| reject::parameter(name, "it is true or false"))
     }
 
     /// Refuses what is left.
     pub(in crate::http) fn finish(self) -> Result<(), Failure> {
-        match self.members.first() {
+        match self.params.first() {
             None => Ok(()),
-            Some((name, _)) => Err(refuse::parameter(name, "this call has no such parameter")),
+            Some((name, _)) => Err(reject::parameter(name, "this call has no such parameter")),
         }
     }
 }
@@ -72,16 +72,16 @@ fn decode(name: &str, text: &str) -> Result<String, Failure> {
     if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
         return Ok(text.to_owned());
     }
-    if !escapes_are_whole(text) {
-        return Err(refuse::parameter(name, "a `%` must be followed by two hexadecimal digits"));
+    if !has_valid_escapes(text) {
+        return Err(reject::parameter(name, "a `%` must be followed by two hexadecimal digits"));
     }
     let spaced = text.replace('+', " ");
     let decoded = percent_decode(spaced.as_bytes()).decode_utf8();
-    Ok(decoded.map_err(|_| refuse::parameter(name, "it must be UTF-8"))?.into_owned())
+    Ok(decoded.map_err(|_| reject::parameter(name, "it must be UTF-8"))?.into_owned())
 }
 
 /// Whether every `%` is followed by two hexadecimal digits.
-pub(in crate::http) fn escapes_are_whole(raw: &str) -> bool {
+pub(in crate::http) fn has_valid_escapes(raw: &str) -> bool {
     raw.split('%').skip(1).all(|after| {
         let digits = after.as_bytes().get(..2);
         digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))

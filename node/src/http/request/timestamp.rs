@@ -3,14 +3,14 @@
 
 use std::ops::Range;
 
-use super::{query::Query, refuse};
+use super::{query::Query, reject};
 use crate::{
     http::time,
     protocol::{json, problem::Failure},
 };
 
-const FORM: &str = "write a moment in RFC 3339 (2026-01-31T12:00:00.25Z) or as a number (Unix milliseconds, not seconds)";
-const IN_SECONDS: &str = "the time is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";
+const FORMAT_HINT: &str = "write a moment in RFC 3339 (2026-01-31T12:00:00.25Z) or as a number (Unix milliseconds, not seconds)";
+const SECONDS_HINT: &str = "the time is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";
 
 /// Unix seconds of the years 1973 to 5138. Smaller numbers are accepted, because clients may use them as a logical clock.
 const UNIX_SECONDS: Range<u64> = 100_000_000..100_000_000_000;
@@ -18,20 +18,20 @@ const UNIX_SECONDS: Range<u64> = 100_000_000..100_000_000_000;
 /// Parses a timestamp; the error is the remedy. RFC 3339, which exports use, may name any moment.
 pub(in crate::http) fn parse(text: &str) -> Result<u64, &'static str> {
     if text.parse::<u64>().is_ok_and(|number| UNIX_SECONDS.contains(&number)) {
-        return Err(IN_SECONDS);
+        return Err(SECONDS_HINT);
     }
-    time::from_text(text).ok_or(FORM)
+    time::parse(text).ok_or(FORMAT_HINT)
 }
 
 /// That of a write.
-pub(in crate::http) fn of_write(query: &mut Query) -> Result<Option<u64>, Failure> {
+pub(in crate::http) fn from_query(query: &mut Query) -> Result<Option<u64>, Failure> {
     let text = query.take("timestamp")?;
-    text.map(|text| parse(&text).map_err(|detail| refuse::parameter("timestamp", detail)))
+    text.map(|text| parse(&text).map_err(|detail| reject::parameter("timestamp", detail)))
         .transpose()
 }
 
 /// That of an operation in a body; `text` is the member without its quotes.
-pub(super) fn of_member(text: Option<&str>, at: &str) -> Result<Option<u64>, Failure> {
-    text.map(|text| parse(text).map_err(|detail| json::invalid(&format!("{at}/timestamp"), detail)))
+pub(super) fn from_field(text: Option<&str>, pointer: &str) -> Result<Option<u64>, Failure> {
+    text.map(|text| parse(text).map_err(|detail| json::invalid(&format!("{pointer}/timestamp"), detail)))
         .transpose()
 }

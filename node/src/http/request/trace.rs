@@ -4,53 +4,53 @@ use std::sync::OnceLock;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::{protocol::problem, telemetry::otlp::Caller};
+use crate::{protocol::problem, telemetry::otlp::SpanIds};
 
 /// An id that is made at most once, and only for requests that show it.
-pub(in crate::http) struct Trace {
+pub(in crate::http) struct TraceContext {
     id: OnceLock<String>,
     /// Who sent the request, if it records the trace.
-    pub(in crate::http) caller: Option<Caller>,
+    pub(in crate::http) caller: Option<SpanIds>,
 }
 
-impl Trace {
-    pub(in crate::http) fn of(headers: &HeaderMap) -> Self {
+impl TraceContext {
+    pub(in crate::http) fn from_headers(headers: &HeaderMap) -> Self {
         let cell = OnceLock::new();
-        let given = headers
+        let parsed = headers
             .get(const { HeaderName::from_static("traceparent") })
             .and_then(|value| value.to_str().ok())
             .and_then(parse);
-        let caller = given.and_then(|(id, parent)| {
+        let caller = parsed.and_then(|(id, parent)| {
             // The cell is new.
             let _ = cell.set(id.to_owned());
-            let span = problem::random();
-            parent.map(|parent| Caller { parent, span })
+            let span = problem::random_id();
+            parent.map(|parent| SpanIds { parent, span })
         });
-        Trace { id: cell, caller }
+        TraceContext { id: cell, caller }
     }
 
     /// Thirty-two hexadecimal digits.
     pub(in crate::http) fn id(&self) -> &str {
-        self.id.get_or_init(problem::trace_id)
+        self.id.get_or_init(problem::new_trace_id)
     }
 
     /// The header for an answer: this trace, and a span of this request's own.
-    pub(in crate::http) fn parent(&self) -> HeaderValue {
+    pub(in crate::http) fn traceparent(&self) -> HeaderValue {
         let mut parent = String::with_capacity(55);
         parent.push_str("00-");
         match self.id.get() {
             Some(id) => parent.push_str(id),
             // It has not been asked for, and will not be after this.
             None => {
-                problem::push_random(&mut parent);
-                problem::push_random(&mut parent);
+                problem::push_random_hex(&mut parent);
+                problem::push_random_hex(&mut parent);
             }
         }
         match self.caller {
-            Some(Caller { span, .. }) => parent.push_str(&format!("-{span:016x}-01")),
+            Some(SpanIds { span, .. }) => parent.push_str(&format!("-{span:016x}-01")),
             None => {
                 parent.push('-');
-                problem::push_random(&mut parent);
+                problem::push_random_hex(&mut parent);
                 parent.push_str("-00");
             }
         }
@@ -66,9 +66,9 @@ fn parse(header: &str) -> Option<(&str, Option<u64>)> {
     let hex = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     let zero = |text: &str| text.bytes().all(|byte| byte == b'0');
     let well_formed = hex(version, 2) && version != "ff" && hex(trace, 32) && hex(parent, 16) && hex(flags, 2);
-    let is_recorded = || u8::from_str_radix(flags, 16).is_ok_and(|flags| flags & 1 == 1);
+    let is_sampled = || u8::from_str_radix(flags, 16).is_ok_and(|flags| flags & 1 == 1);
     (well_formed && !zero(trace) && !zero(parent)).then(|| {
-        let parent = u64::from_str_radix(parent, 16).ok().filter(|_| is_recorded());
+        let parent = u64::from_str_radix(parent, 16).ok().filter(|_| is_sampled());
         (trace, parent)
     })
 }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_well_formed_parent_is_followed() {
+    fn malformed_traceparent_is_ignored() {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
         let good = format!("00-{trace}-00f067aa0ba902b7-01");
         assert_eq!(parse(&good), Some((trace, Some(0x00f0_67aa_0ba9_02b7))));

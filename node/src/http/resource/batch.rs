@@ -6,187 +6,196 @@ use std::collections::BTreeSet;
 use axum::{http::StatusCode, response::Response};
 use bytes::Bytes;
 use kvfleet_api::{
-    batch::{BatchAnswer, Done as Told, TransactionAnswer},
+    batch::{BatchResponse, OperationResult as Told, TransactionResponse},
     header as kv,
     tenant::TenantLimits,
 };
 use serde::Deserialize;
 
 use crate::{
-    app::{self, Action, Keys, Verb, batch_too_large, key_exists, not_swept},
+    app::{self, Action, Keys, Verb, batch_too_large, key_exists, sweep_incomplete},
     http::{
-        reply::body,
         request::{
-            body::Received,
-            call::Call,
+            body::BufferedBody,
+            context::RequestContext,
             headers,
             idempotency::Payload,
             kind,
-            operations::{List, Sent, SentCheck},
+            operations::{BoundedList, RawCheck, RawOperation},
         },
+        response::body,
     },
     protocol::{json, problem::Failure},
-    state::{Answer, Check, Done, Operation, Otherwise, Part, Refusal, RequestId, Write},
+    state::{Check, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
 };
 
 /// What the JSON of a batch may have beside twice its values: keys, names, metadata. Twice, because text is escaped and bytes are base64.
-const BESIDE: u64 = 1 << 20;
+const BODY_OVERHEAD: u64 = 1 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Batch<'b> {
-    #[serde(default = "whole", deserialize_with = "crate::http::request::boolean::required")]
+struct BatchBody<'b> {
+    #[serde(default = "default_atomic", deserialize_with = "crate::http::request::boolean::required")]
     atomic: bool,
     #[serde(borrow)]
-    ops: List<Sent<'b>>,
+    ops: BoundedList<RawOperation<'b>>,
 }
 
-fn whole() -> bool {
+fn default_atomic() -> bool {
     true
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Transaction<'b> {
+struct TransactionBody<'b> {
     #[serde(default)]
-    r#if: List<SentCheck>,
+    r#if: BoundedList<RawCheck>,
     #[serde(borrow, default)]
-    then: List<Sent<'b>>,
+    then: BoundedList<RawOperation<'b>>,
     #[serde(borrow, default)]
-    r#else: List<Sent<'b>>,
+    r#else: BoundedList<RawOperation<'b>>,
 }
 
 /// What a body asks for.
-struct Asked {
+struct ParsedRequest {
     checks: Vec<Check>,
-    operations: Vec<(Named, Operation)>,
-    otherwise: Option<Vec<(Named, Operation)>>,
+    operations: Vec<(OpInfo, Operation)>,
+    otherwise: Option<Vec<(OpInfo, Operation)>>,
     atomic: bool,
 }
 
 /// What is kept of an operation for its answer.
-struct Named {
+struct OpInfo {
     key: String,
-    creates: bool,
+    is_create: bool,
 }
 
 /// What became of a call, with the names of both lists.
-struct Written {
-    operations: Vec<Named>,
-    otherwise: Vec<Named>,
-    outcome: app::Outcome,
+struct Executed {
+    operations: Vec<OpInfo>,
+    otherwise: Vec<OpInfo>,
+    outcome: app::WriteOutcome,
 }
 
-pub(in crate::http) async fn batch(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let parse = |body: &Bytes, now_ms, most| {
-        let Batch { atomic, ops } = json::parse(body)?;
-        Ok(Asked {
+pub(in crate::http) async fn batch(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let parse = |body: &Bytes, now_ms, max_ops| {
+        let BatchBody { atomic, ops } = json::parse(body)?;
+        Ok(ParsedRequest {
             checks: Vec::new(),
-            operations: operations(ops.all(most)?, body, "/ops", now_ms)?,
+            operations: convert(ops.into_vec(max_ops)?, body, "/ops", now_ms)?,
             otherwise: None,
             atomic,
         })
     };
-    let written = write(call, tenant, parse).await?;
-    let answers = match written.outcome {
-        app::Outcome::Done { answers, .. } => answers,
-        app::Outcome::Refused { part, ref refusal } => return Err(written.refused(part, refusal, "/ops")),
+    let executed = execute(ctx, tenant, parse).await?;
+    let outcomes = match executed.outcome {
+        app::WriteOutcome::Applied { results: outcomes, .. } => outcomes,
+        app::WriteOutcome::Refused { part, ref refusal } => return Err(executed.to_error(part, refusal, "/ops")),
     };
-    let results = results(written.operations, answers);
-    let mut seen = BTreeSet::new();
-    let changed = results.iter().filter(|told| told.revision.is_some() && seen.insert(&told.key));
-    let updated = changed.map(|told| told.key.clone()).collect();
-    let all = results.iter().all(|told| told.code.is_none());
-    let mut response = body::json(&BatchAnswer {
-        revision: results.iter().filter_map(|told| told.revision).max(),
+    let results = to_results(executed.operations, outcomes);
+    let mut listed_keys = BTreeSet::new();
+    let changed = results
+        .iter()
+        .filter(|result| result.revision.is_some() && listed_keys.insert(&result.key));
+    let updated = changed.map(|result| result.key.clone()).collect();
+    let all_ok = results.iter().all(|result| result.code.is_none());
+    let mut response = body::json(&BatchResponse {
+        revision: results.iter().filter_map(|result| result.revision).max(),
         updated,
         results,
     })?;
-    *response.status_mut() = if all { StatusCode::OK } else { StatusCode::MULTI_STATUS };
+    *response.status_mut() = if all_ok { StatusCode::OK } else { StatusCode::MULTI_STATUS };
     Ok(response)
 }
 
-pub(in crate::http) async fn transaction(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let parse = |body: &Bytes, now_ms, most| {
-        let Transaction { r#if, then, r#else } = json::parse(body)?;
+pub(in crate::http) async fn transaction(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let parse = |body: &Bytes, now_ms, max_ops| {
+        let TransactionBody { r#if, then, r#else } = json::parse(body)?;
         let checks = r#if
-            .all(most)?
+            .into_vec(max_ops)?
             .into_iter()
             .enumerate()
-            .map(|(number, check)| check.check(&format!("/if/{number}")));
-        Ok(Asked {
+            .map(|(index, check)| check.into_check(&format!("/if/{index}")));
+        Ok(ParsedRequest {
             checks: checks.collect::<Result<_, _>>()?,
-            operations: operations(then.all(most)?, body, "/then", now_ms)?,
-            otherwise: Some(operations(r#else.all(most)?, body, "/else", now_ms)?),
+            operations: convert(then.into_vec(max_ops)?, body, "/then", now_ms)?,
+            otherwise: Some(convert(r#else.into_vec(max_ops)?, body, "/else", now_ms)?),
             atomic: true,
         })
     };
-    let written = write(call, tenant, parse).await?;
-    let (succeeded, answers) = match written.outcome {
-        app::Outcome::Done { held, answers } => (held, answers),
-        app::Outcome::Refused { part, ref refusal } => return Err(written.refused(part, refusal, "/then")),
+    let executed = execute(ctx, tenant, parse).await?;
+    let (succeeded, outcomes) = match executed.outcome {
+        app::WriteOutcome::Applied {
+            succeeded: held,
+            results: outcomes,
+        } => (held, outcomes),
+        app::WriteOutcome::Refused { part, ref refusal } => return Err(executed.to_error(part, refusal, "/then")),
     };
-    let done = if succeeded { written.operations } else { written.otherwise };
-    let results = results(done, answers);
-    body::json(&TransactionAnswer {
+    let branch = if succeeded { executed.operations } else { executed.otherwise };
+    let results = to_results(branch, outcomes);
+    body::json(&TransactionResponse {
         succeeded,
-        revision: results.iter().filter_map(|told| told.revision).max(),
+        revision: results.iter().filter_map(|result| result.revision).max(),
         results,
     })
 }
 
 /// Reads the body and has it done. `parse` is told the time, and how many operations a list may have.
-async fn write(
-    call: &mut Call,
+async fn execute(
+    ctx: &mut RequestContext,
     tenant: String,
-    parse: impl FnOnce(&Bytes, u64, u64) -> Result<Asked, Failure>,
-) -> Result<Written, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
-    let ack = call.ack(&mut query)?;
+    parse: impl FnOnce(&Bytes, u64, u64) -> Result<ParsedRequest, Failure>,
+) -> Result<Executed, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let ack = ctx.ack(&mut query)?;
     query.finish()?;
-    headers::check(call.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
-    kind::check_json(call.headers())?;
-    let deadline = call.deadline()?;
-    let action = Action::new(&tenant, Verb::Put, Keys::None, call.upload.announced());
-    let admission = call.port.app.admit(&principal, action, deadline).await?;
-    call.tenant = Some(admission.tenant().id);
-    let memory = call.port.app.memory(&admission);
+    headers::check(ctx.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
+    kind::check_json(ctx.headers())?;
+    let deadline = ctx.deadline()?;
+    let action = Action::new(&tenant, Verb::Put, Keys::None, ctx.body.declared_len());
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
+    ctx.tenant = Some(admission.tenant().id);
+    let memory = ctx.port.app.memory(&admission);
     let limits = &admission.tenant().config.limits;
-    let longest = 2 * limits.max_batch_size + BESIDE;
-    let Received { value, share: _share } = call
-        .upload
-        .read(longest, Some(memory), || batch_too_large("bytes in its body", longest))
+    let max_bytes = 2 * limits.max_batch_size + BODY_OVERHEAD;
+    let BufferedBody { value, share: _share } = ctx
+        .body
+        .read(max_bytes, Some(memory), || batch_too_large("bytes in its body", max_bytes))
         .await?;
     let value = json::to_utf8(value)?;
-    let asked = parse(&value, call.port.app.now_ms(), limits.max_batch_operations)?;
-    let has_other = asked.otherwise.is_some();
-    let (operations, todo): (Vec<_>, Vec<_>) = asked.operations.into_iter().unzip();
-    let (otherwise, other): (Vec<_>, Vec<_>) = asked.otherwise.unwrap_or_default().into_iter().unzip();
-    check_size(limits, asked.checks.len() + todo.len().max(other.len()), todo.iter().chain(&other))?;
-    let ids = call.request_ids((&value, Payload::JSON), false)?;
+    let parsed = parse(&value, ctx.port.app.now_ms(), limits.max_batch_operations)?;
+    let has_else = parsed.otherwise.is_some();
+    let (operations, then_ops): (Vec<_>, Vec<_>) = parsed.operations.into_iter().unzip();
+    let (otherwise, else_ops): (Vec<_>, Vec<_>) = parsed.otherwise.unwrap_or_default().into_iter().unzip();
+    check_size(
+        limits,
+        parsed.checks.len() + then_ops.len().max(else_ops.len()),
+        then_ops.iter().chain(&else_ops),
+    )?;
+    let ids = ctx.request_ids((&value, Payload::JSON), false)?;
     let write = Write {
         tenant: admission.tenant().id,
         request: None,
-        checks: asked.checks,
-        operations: todo,
-        otherwise: has_other.then_some(Otherwise { operations: other }),
+        checks: parsed.checks,
+        operations: then_ops,
+        otherwise: has_else.then_some(Otherwise { operations: else_ops }),
         victims: Vec::new(),
-        all_or_nothing: asked.atomic,
+        all_or_nothing: parsed.atomic,
     };
     // The client's upload took its own time; what it waits for now is the answer.
-    let deadline = call.deadline()?;
-    let app = &call.port.app;
+    let deadline = ctx.deadline()?;
+    let app = &ctx.port.app;
     let propose = |write, request: Option<RequestId>| {
         let request = request.map(Box::new);
         app.write(&admission, Write { request, ..write }, deadline)
     };
     let outcome = ids.submit(write, propose).await?;
-    if let app::Outcome::Done { answers, .. } = &outcome {
-        let revisions = answers.iter().flatten().filter_map(|done| done.revision());
-        call.port.app.acknowledge(ack, revisions.max(), deadline).await?;
+    if let app::WriteOutcome::Applied { results: outcomes, .. } = &outcome {
+        let revisions = outcomes.iter().flatten().filter_map(|done| done.revision());
+        ctx.port.app.wait_for_ack(ack, revisions.max(), deadline).await?;
     }
-    Ok(Written {
+    Ok(Executed {
         operations,
         otherwise,
         outcome,
@@ -204,26 +213,27 @@ fn check_size<'o>(limits: &TenantLimits, parts: usize, operations: impl Iterator
     Ok(())
 }
 
-fn operations(sent: Vec<Sent<'_>>, body: &Bytes, list: &str, now_ms: u64) -> Result<Vec<(Named, Operation)>, Failure> {
-    let numbered = sent.into_iter().enumerate();
+fn convert(raw: Vec<RawOperation<'_>>, body: &Bytes, list: &str, now_ms: u64) -> Result<Vec<(OpInfo, Operation)>, Failure> {
+    let numbered = raw.into_iter().enumerate();
     numbered
-        .map(|(number, one)| {
-            let creates = one.creates();
-            let operation = one.operation(body, &format!("{list}/{number}"), now_ms)?;
+        .map(|(index, op)| {
+            let is_create = op.is_create();
+            let operation = op.into_operation(body, &format!("{list}/{index}"), now_ms)?;
             let key = operation.key().to_owned();
-            Ok((Named { key, creates }, operation))
+            Ok((OpInfo { key, is_create }, operation))
         })
         .collect()
 }
 
-fn results(named: Vec<Named>, answers: Vec<Answer>) -> Vec<Told> {
-    let both = named.into_iter().zip(answers);
-    both.map(|(Named { key, creates }, answer)| told(key, creates, answer)).collect()
+fn to_results(infos: Vec<OpInfo>, outcomes: Vec<OpOutcome>) -> Vec<Told> {
+    let both = infos.into_iter().zip(outcomes);
+    both.map(|(OpInfo { key, is_create }, outcome)| to_result(key, is_create, outcome))
+        .collect()
 }
 
 /// As the operation alone would have been answered.
-pub(super) fn told(key: String, creates: bool, answer: Answer) -> Told {
-    let told = |status: StatusCode, revision: Option<u64>| Told {
+pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Told {
+    let result = |status: StatusCode, revision: Option<u64>| Told {
         key: key.clone(),
         status: status.as_u16(),
         revision,
@@ -233,55 +243,55 @@ pub(super) fn told(key: String, creates: bool, answer: Answer) -> Told {
         count: None,
         values: None,
     };
-    let written = |created: bool| if created { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
-    match answer {
-        Ok(Done::Put(put)) => told(written(put.created), Some(put.revision)),
-        Ok(Done::Shown(header)) => told(written(header.revision == header.create_revision), Some(header.revision)),
-        Ok(Done::Deleted(deletion)) => told(StatusCode::NO_CONTENT, deletion.revision),
-        Ok(Done::Counted(counted)) => Told {
+    let status_for = |created: bool| if created { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
+    match outcome {
+        Ok(OpResponse::Put(put)) => result(status_for(put.created), Some(put.revision)),
+        Ok(OpResponse::PutRecord(header)) => result(status_for(header.revision == header.create_revision), Some(header.revision)),
+        Ok(OpResponse::Delete(deletion)) => result(StatusCode::NO_CONTENT, deletion.revision),
+        Ok(OpResponse::Counter(counted)) => Told {
             value: Some(counted.value.to_string()),
-            ..told(written(counted.written.created), Some(counted.written.revision))
+            ..result(status_for(counted.written.created), Some(counted.written.revision))
         },
-        Ok(Done::Listed(listed)) => {
+        Ok(OpResponse::List(listed)) => {
             let revision = listed.changed.then_some(listed.header.revision);
-            let taken = [b"[", listed.taken.as_ref(), b"]"].concat();
+            let popped = [b"[", listed.popped.as_ref(), b"]"].concat();
             Told {
                 count: Some(listed.count),
-                values: serde_json::from_slice(&taken).ok(),
-                ..told(written(listed.created && listed.changed), revision)
+                values: serde_json::from_slice(&popped).ok(),
+                ..result(status_for(listed.created && listed.changed), revision)
             }
         }
         Err(refusal) => {
-            let Failure(problem) = why(creates, refusal);
+            let Failure(problem) = to_failure(is_create, refusal);
             Told {
                 status: problem.status,
                 code: Some(problem.code),
                 detail: Some(problem.detail),
-                ..told(StatusCode::OK, None)
+                ..result(StatusCode::OK, None)
             }
         }
     }
 }
 
-fn why(creates: bool, refusal: Refusal) -> Failure {
+fn to_failure(is_create: bool, refusal: Refusal) -> Failure {
     match refusal {
-        Refusal::PreconditionFailed { current } if creates => key_exists(current),
+        Refusal::PreconditionFailed { current } if is_create => key_exists(current),
         // It was done in part, so it was not sent again when there was room.
-        refusal if refusal.waits_for_sweep() => not_swept(),
+        refusal if refusal.waits_for_sweep() => sweep_incomplete(),
         refusal => app::refused(refusal),
     }
 }
 
-impl Written {
+impl Executed {
     /// The first refusal of a write that is done as a whole, with a pointer to what it is about.
-    fn refused(&self, part: Part, refusal: &Refusal, list: &str) -> Failure {
-        let named = |of: &[Named], number: u32| of.get(number as usize).is_some_and(|named| named.creates);
-        let (pointer, creates) = match part {
-            Part::Check(number) => (format!("/if/{number}"), false),
-            Part::Operation(number) => (format!("{list}/{number}"), named(&self.operations, number)),
-            Part::Otherwise(number) => (format!("/else/{number}"), named(&self.otherwise, number)),
+    fn to_error(&self, part: WritePart, refusal: &Refusal, list: &str) -> Failure {
+        let is_create_at = |infos: &[OpInfo], index: u32| infos.get(index as usize).is_some_and(|is_create_at| is_create_at.is_create);
+        let (pointer, is_create) = match part {
+            WritePart::Check(index) => (format!("/if/{index}"), false),
+            WritePart::Operation(index) => (format!("{list}/{index}"), is_create_at(&self.operations, index)),
+            WritePart::Otherwise(index) => (format!("/else/{index}"), is_create_at(&self.otherwise, index)),
         };
-        let Failure(mut problem) = why(creates, refusal.clone()).pointer(&pointer);
+        let Failure(mut problem) = to_failure(is_create, refusal.clone()).pointer(&pointer);
         problem.detail = format!("{pointer}: {}; nothing was changed", problem.detail);
         Failure(problem)
     }

@@ -3,30 +3,30 @@
 use axum::response::Response;
 
 use super::{
-    batch::told,
-    posted::{Posted, show_revision},
+    batch::to_result,
+    json_write::{JsonWrite, set_revision},
 };
 use crate::{
     http::{
-        reply::body,
-        request::{call::Call, operations::Sum},
+        request::{context::RequestContext, operations::RawAdd},
+        response::body,
     },
     protocol::{json, problem::Failure},
 };
 
 /// The longest body of this call: four numbers and a moment.
-const BODY_BYTES: u64 = 4 << 10;
+const MAX_BODY_BYTES: u64 = 4 << 10;
 
-pub(in crate::http) async fn add(call: &mut Call, tenant: String, in_path: Option<String>) -> Result<Response, Failure> {
-    let limit = |_: &_| (BODY_BYTES, json::invalid("", "it is longer than any that this call takes"));
-    let posted = Posted::read(call, &tenant, in_path.as_deref(), limit).await?;
-    let sum: Sum<'_> = json::parse(&posted.body.value)?;
-    let operation = sum.operation(posted.key.clone(), posted.condition, call.port.app.now_ms())?;
-    let done = posted.carry_out(call, operation).await?;
-    let revision = done.revision();
-    let mut response = body::json(&told(posted.key, false, Ok(done)))?;
+pub(in crate::http) async fn add(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+    let limit = |_: &_| (MAX_BODY_BYTES, json::invalid("", "it is longer than any that this call takes"));
+    let request = JsonWrite::read(ctx, &tenant, path_key.as_deref(), limit).await?;
+    let raw: RawAdd<'_> = json::parse(&request.body.value)?;
+    let operation = raw.into_operation(request.key.clone(), request.condition, ctx.port.app.now_ms())?;
+    let result = request.execute(ctx, operation).await?;
+    let revision = result.revision();
+    let mut response = body::json(&to_result(request.key, false, Ok(result)))?;
     if let Some(revision) = revision {
-        show_revision(revision, &mut response);
+        set_revision(revision, &mut response);
     }
     Ok(response)
 }

@@ -6,65 +6,67 @@ use axum::{
 };
 use kvfleet_api::header as kv;
 
-use super::written::answer_once;
+use super::write_response::build_idempotent;
 use crate::{
     app::{Action, Keys, Verb, key_exists, refused, value_too_large},
     http::request::{
-        body::Received,
-        call::Call,
+        body::BufferedBody,
+        context::RequestContext,
         headers,
         idempotency::Payload,
         key, kind,
-        operations::{self, Sent},
-        prefer::Returned,
-        refuse, timestamp,
+        operations::{self, RawOperation},
+        prefer::PreferReturn,
+        reject, timestamp,
     },
     protocol::{json, problem::Failure},
     state::Refusal,
 };
 
 /// JSON may write one character of a value as six, and there is more in an envelope than its value.
-const LONGER: u64 = 6;
-const MORE: u64 = 64 << 10;
+const MAX_ESCAPE_FACTOR: u64 = 6;
+const ENVELOPE_OVERHEAD: u64 = 64 << 10;
 
-pub(in crate::http) async fn create(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
-    let said = timestamp::of_write(&mut query)?;
-    let ack = call.ack(&mut query)?;
+pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let timestamp_ms = timestamp::from_query(&mut query)?;
+    let ack = ctx.ack(&mut query)?;
     query.finish()?;
-    headers::check(call.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
-    kind::check_json(call.headers())?;
-    let deadline = call.deadline()?;
-    let action = Action::new(&tenant, Verb::Put, Keys::None, call.upload.announced());
-    let admission = call.port.app.admit(&principal, action, deadline).await?;
+    headers::check(ctx.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
+    kind::check_json(ctx.headers())?;
+    let deadline = ctx.deadline()?;
+    let action = Action::new(&tenant, Verb::Put, Keys::None, ctx.body.declared_len());
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let limit = admission.tenant().config.limits.max_value_size;
-    let memory = call.port.app.memory(&admission);
-    let most = limit.saturating_mul(LONGER).saturating_add(MORE);
-    let Received { value: body, share } = call.upload.read(most, Some(memory), || value_too_large(limit)).await?;
+    let memory = ctx.port.app.memory(&admission);
+    let max_bytes = limit.saturating_mul(MAX_ESCAPE_FACTOR).saturating_add(ENVELOPE_OVERHEAD);
+    let BufferedBody { value: body, share } = ctx.body.read(max_bytes, Some(memory), || value_too_large(limit)).await?;
     let body = json::to_utf8(body)?;
-    let sent: Sent<'_> = json::parse(&body)?;
-    let operation = sent.only(operations::Verb::Create)?.operation(&body, "", call.port.app.now_ms())?;
-    if said.is_some() && operation.is_timed() {
+    let raw: RawOperation<'_> = json::parse(&body)?;
+    let operation = raw
+        .require_op(operations::OpType::Create)?
+        .into_operation(&body, "", ctx.port.app.now_ms())?;
+    if timestamp_ms.is_some() && operation.has_timestamp() {
         let detail = "the body has one, too: give it in one of the two places";
-        return Err(refuse::parameter("timestamp", detail));
+        return Err(reject::parameter("timestamp", detail));
     }
-    let operation = operation.said_at(said);
+    let operation = operation.with_timestamp(timestamp_ms);
     let location = key::location(&admission.tenant().name, operation.key());
-    let place = (admission.tenant().name.clone(), operation.key().to_owned());
-    let deadline = call.deadline()?;
-    let shows_record = Returned::preferred(call.headers()) == Some(Returned::Representation);
-    let ids = call.request_ids((&body, Payload::JSON), shows_record)?;
-    let app = &call.port.app;
-    let once = |operation, request| app.once(&admission, (operation, request), deadline);
-    let done = match ids.submit(operation, once).await? {
+    let target = (admission.tenant().name.clone(), operation.key().to_owned());
+    let deadline = ctx.deadline()?;
+    let returns_record = PreferReturn::parse(ctx.headers()) == Some(PreferReturn::Representation);
+    let ids = ctx.request_ids((&body, Payload::JSON), returns_record)?;
+    let app = &ctx.port.app;
+    let propose = |operation, request| app.write_once(&admission, (operation, request), deadline);
+    let result = match ids.submit(operation, propose).await? {
         Err(Refusal::PreconditionFailed { current }) => return Err(key_exists(current)),
-        answer => answer.map_err(refused)?,
+        outcome => outcome.map_err(refused)?,
     };
-    call.port.app.acknowledge(ack, done.revision(), deadline).await?;
+    ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop((body, share));
 
-    let mut response = answer_once(call, &principal, place, (&done, Returned::Minimal), deadline).await?;
+    let mut response = build_idempotent(ctx, &principal, target, (&result, PreferReturn::Minimal), deadline).await?;
     if let Ok(location) = HeaderValue::try_from(location) {
         response.headers_mut().insert(header::LOCATION, location);
     }

@@ -8,30 +8,30 @@ use kvfleet_api::header as kv;
 
 use crate::{
     app::{Action, Keys, Verb, check_sizes},
-    http::request::{call::Call, condition, headers, key, timestamp},
+    http::request::{condition, context::RequestContext, headers, key, timestamp},
     protocol::problem::Failure,
     state::{Delete, Operation},
 };
 
-pub(in crate::http) async fn delete(call: &mut Call, tenant: String, in_path: Option<String>) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
-    let key = key::of(in_path.as_deref(), &mut query)?;
-    let said = timestamp::of_write(&mut query)?;
-    let ack = call.ack(&mut query)?;
+pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let timestamp_ms = timestamp::from_query(&mut query)?;
+    let ack = ctx.ack(&mut query)?;
     query.finish()?;
-    headers::check(call.headers(), &[kv::IF_REVISION], &[header::IF_MATCH])?;
-    let conditions = condition::of_write(call.headers())?;
-    let deadline = call.deadline()?;
-    call.upload.none().await?;
+    headers::check(ctx.headers(), &[kv::IF_REVISION], &[header::IF_MATCH])?;
+    let conditions = condition::for_write(ctx.headers())?;
+    let deadline = ctx.deadline()?;
+    ctx.body.expect_empty().await?;
 
     let action = Action::new(&tenant, Verb::Delete, Keys::One(&key), 0);
-    let admission = call.port.app.admit(&principal, action, deadline).await?;
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &[])?;
-    let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
-    let delete = Operation::Delete(Delete { key, condition }).said_at(said);
-    let deletion = call.port.app.delete(&admission, delete, deadline).await?;
-    call.port.app.acknowledge(ack, deletion.revision, deadline).await?;
+    let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+    let delete = Operation::Delete(Delete { key, condition }).with_timestamp(timestamp_ms);
+    let deletion = ctx.port.app.delete(&admission, delete, deadline).await?;
+    ctx.port.app.wait_for_ack(ack, deletion.revision, deadline).await?;
 
     let mut response = StatusCode::NO_CONTENT.into_response();
     let headers = response.headers_mut();

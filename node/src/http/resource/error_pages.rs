@@ -7,7 +7,7 @@ use axum::{
 use kvfleet_api::Code;
 
 use crate::{
-    http::{reply::body, request::call::Call},
+    http::{request::context::RequestContext, response::body},
     protocol::problem::Failure,
 };
 
@@ -69,14 +69,14 @@ pages! {
     TooManyFeeds "too-many-feeds",
 }
 
-pub(in crate::http) fn read(call: &Call, code: &str) -> Result<Response, Failure> {
-    call.query()?.finish()?;
-    let known = Code::ALL.iter().find(|known| known.as_str() == code);
-    let Some(code) = known else {
+pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response, Failure> {
+    ctx.query()?.finish()?;
+    let found = Code::ALL.iter().find(|found| found.as_str() == code);
+    let Some(code) = found else {
         let detail = format!("there is no error `{code}`; the code is the last part of a problem's `type`");
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
-    let mut response = body::typed("text/markdown; charset=utf-8", page(*code).into());
+    let mut response = body::with_type("text/markdown; charset=utf-8", page(*code).into());
     response
         .headers_mut()
         .insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
@@ -89,7 +89,7 @@ mod tests {
 
     /// covers row 43
     #[test]
-    fn every_code_has_a_page_that_fits_it() {
+    fn every_code_has_a_matching_page() {
         for code in Code::ALL {
             let page = page(*code);
             let first = page.lines().next().unwrap_or_default();

@@ -13,80 +13,82 @@ use kvfleet_api::{header as kv, record::Consistency};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::scan::check;
+use super::scan::check_range;
 use crate::{
-    app::{Counts, Listing, PageLimits, Principal, Reading},
+    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions},
     http::{
-        port::Port,
-        reply::{
-            body,
-            item::{self, Part},
-        },
+        port::DataPort,
         request::{
-            call::{Call, claims},
+            context::{RequestContext, authenticate},
             headers,
         },
+        response::{
+            body,
+            item::{self, Detail},
+        },
     },
-    limits::{fair_share::Share, rate::Way},
+    limits::{fair_share::Share, rate::RateScope},
     protocol::{json::OneLine, problem::Failure},
-    state::{Collect, Header, Reached, Record, ScanRange},
+    state::{Header, PageSink, Record, ScanPosition, ScanRange},
 };
 
-const LINES: &str = "application/x-ndjson";
+const NDJSON_TYPE: &str = "application/x-ndjson";
 
 /// What is read and written at once.
-const PIECE: PageLimits = PageLimits {
+const CHUNK_LIMITS: PageLimits = PageLimits {
     items: 1_000,
     memory: 256 << 10,
 };
 /// How long a piece may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(in crate::http) async fn export(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
+pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
     let range = ScanRange {
         prefix: query.take("prefix")?,
         start_after: query.take("start_after")?,
         ..ScanRange::default()
     };
-    let reading = call.reading(&mut query)?;
+    let options = ctx.read_options(&mut query)?;
     query.finish()?;
-    headers::check(call.headers(), &[], &[])?;
-    check(&range)?;
-    let credential = call.headers().get(header::AUTHORIZATION).cloned();
+    headers::check(ctx.headers(), &[], &[])?;
+    check_range(&range)?;
+    let credential = ctx.headers().get(header::AUTHORIZATION).cloned();
     let mut export = Export {
-        port: Arc::clone(&call.port),
+        port: Arc::clone(&ctx.port),
         headers: credential.map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
-        trace_id: call.trace.id().to_owned(),
+        trace_id: ctx.trace.id().to_owned(),
         principal,
         tenant,
         start_after: range.start_after.clone(),
         range: Some(range),
-        reading,
+        options,
         revision: 0,
         count: 0,
     };
     // The first piece is made before the head is sent: what is refused is refused with a status.
-    let deadline = call.deadline()?;
+    let deadline = ctx.deadline()?;
     let first = export.read(deadline).await?;
     let revision = export.revision;
-    let pieces = futures::stream::unfold((Some(first), export), |(first, mut export)| async {
-        let piece = match first {
+    let chunks = futures::stream::unfold((Some(first), export), |(first, mut export)| async {
+        let chunk = match first {
             Some(first) => first,
-            None => Box::pin(export.piece()).await?,
+            None => Box::pin(export.next_chunk()).await?,
         };
-        Some((Ok::<_, Infallible>(piece), (None, export)))
+        Some((Ok::<_, Infallible>(chunk), (None, export)))
     });
-    let mut answer = body::typed(LINES, Body::from_stream(pieces));
+    let mut response = body::with_type(NDJSON_TYPE, Body::from_stream(chunks));
     // The last line has it too, and an export that breaks off has no such line.
-    answer.headers_mut().insert(HeaderName::from_static(kv::REVISION), revision.into());
-    Ok(answer)
+    response
+        .headers_mut()
+        .insert(HeaderName::from_static(kv::REVISION), revision.into());
+    Ok(response)
 }
 
 /// An export under way.
 struct Export {
-    port: Arc<Port>,
+    port: Arc<DataPort>,
     /// The caller's credential, and nothing else.
     headers: HeaderMap,
     trace_id: String,
@@ -96,24 +98,24 @@ struct Export {
     start_after: Option<String>,
     /// What is left; none when the last line was written.
     range: Option<ScanRange>,
-    reading: Reading,
+    options: ReadOptions,
     /// That of the first piece.
     revision: u64,
     count: u64,
 }
 
 impl Export {
-    async fn piece(&mut self) -> Option<Bytes> {
+    async fn next_chunk(&mut self) -> Option<Bytes> {
         let from = self.range.clone()?;
-        let made = match claims(&self.port.auth, &self.headers) {
-            Ok(_) => self.read(Instant::now() + PATIENCE).await,
+        let result = match authenticate(&self.port.auth, &self.headers) {
+            Ok(_) => self.read(Instant::now() + CHUNK_TIMEOUT).await,
             Err(failure) => Err(failure),
         };
-        Some(made.unwrap_or_else(|Failure(mut problem)| {
+        Some(result.unwrap_or_else(|Failure(mut problem)| {
             self.range = None;
             problem.trace_id.clone_from(&self.trace_id);
             let end = json!({"end": false, "start_after": from.start_after, "problem": problem});
-            line(&end).into()
+            json_line(&end).into()
         }))
     }
 
@@ -121,49 +123,51 @@ impl Export {
         let Some(range) = self.range.clone() else {
             return Ok(Bytes::new());
         };
-        let begin = |now_ms, share| Page {
+        let new_page = |now_ms, share| ExportPage {
             lines: Vec::new(),
             count: 0,
             now_ms,
             share,
         };
-        let place = (self.tenant.as_str(), range.clone());
+        let target = (self.tenant.as_str(), range.clone());
         let app = &self.port.app;
-        let listing = app.scan(&self.principal, place, PIECE, self.reading, deadline, begin).await?;
-        let Listing { page, next, seen } = listing;
-        let Page {
+        let listing = app
+            .scan(&self.principal, target, CHUNK_LIMITS, self.options, deadline, new_page)
+            .await?;
+        let PageResult { page, next, info } = listing;
+        let ExportPage {
             mut lines, count, share, ..
         } = page;
         self.count += count;
-        app.spend(seen.tenant, Way::Leader, 0, lines.len() as u64);
+        app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
         if self.revision == 0 {
-            self.revision = seen.revision;
+            self.revision = info.revision;
             // From here on what this member has will do, as long as it is not older.
-            self.reading = Reading {
+            self.options = ReadOptions {
                 consistency: Consistency::Any,
-                min_revision: Some(seen.revision),
-                counts: Counts::Part,
+                min_revision: Some(info.revision),
+                count_as: CountAs::Part,
             };
         }
         self.range = match next {
-            Some(Reached::Key(last)) => Some(ScanRange {
+            Some(ScanPosition::Key(last)) => Some(ScanRange {
                 start_after: Some(last),
                 ..range
             }),
             _ => {
                 let (count, revision) = (self.count, self.revision);
-                lines.extend_from_slice(&line(&match &self.start_after {
+                lines.extend_from_slice(&json_line(&match &self.start_after {
                     None => json!({"end": true, "count": count, "revision": revision}),
                     Some(key) => json!({"end": true, "count": count, "revision": revision, "start_after": key}),
                 }));
                 None
             }
         };
-        Ok(body::part(lines, Some(share)))
+        Ok(body::chunk(lines, Some(share)))
     }
 }
 
-fn line(value: &serde_json::Value) -> Vec<u8> {
+fn json_line(value: &serde_json::Value) -> Vec<u8> {
     let mut line = Vec::new();
     // Writing to memory does not fail.
     let _ = OneLine(&mut line).write_all(value.to_string().as_bytes());
@@ -172,24 +176,24 @@ fn line(value: &serde_json::Value) -> Vec<u8> {
 }
 
 /// Records as they are read.
-struct Page {
+struct ExportPage {
     lines: Vec<u8>,
     count: u64,
     now_ms: u64,
     share: Share,
 }
 
-impl Collect for Page {
+impl PageSink for ExportPage {
     fn may_fit(&self, header: &Header) -> bool {
-        self.lines.is_empty() || header.value_length() <= PIECE.memory
+        self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.memory
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
-        let bytes = self.lines.len() as u64 + item::length(key, record, self.now_ms, Part::Line) + 1;
-        if !(self.lines.is_empty() || bytes <= PIECE.memory) || !self.share.try_grow(bytes) {
+        let bytes = self.lines.len() as u64 + item::encoded_len(key, record, self.now_ms, Detail::Export) + 1;
+        if !(self.lines.is_empty() || bytes <= CHUNK_LIMITS.memory) || !self.share.try_grow(bytes) {
             return false;
         }
-        item::write(&mut self.lines, key, record, self.now_ms, Part::Line);
+        item::write(&mut self.lines, key, record, self.now_ms, Detail::Export);
         self.lines.push(b'\n');
         self.count += 1;
         true

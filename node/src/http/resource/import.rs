@@ -10,28 +10,28 @@ use kvfleet_api::Code;
 use serde::Serialize;
 
 use crate::{
-    app::{self, Action, App, Keys, Outcome, Pace, Verb, value_too_large},
+    app::{self, Action, App, Keys, StreamThrottle, Verb, WriteOutcome, value_too_large},
     http::{
-        reply::body,
-        request::{call::Call, expiry, headers, lines::Lines, operations::import_line::SentRecord, refuse},
+        request::{context::RequestContext, expiry, headers, lines::LineReader, operations::import_line::ImportLine, reject},
+        response::body,
     },
     protocol::{json, problem::Failure},
-    state::{Answer, Operation, Part, Refusal, TenantId, Write, list_text_limit},
+    state::{OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
 };
 
 /// Lines of one part.
-const LINES_AT_ONCE: u64 = 500;
+const MAX_BATCH_LINES: u64 = 500;
 /// A part has no more than this, and one line.
-const BYTES_AT_ONCE: u64 = 1 << 20;
+const MAX_BATCH_BYTES: u64 = 1 << 20;
 /// Blank lines one after the other. Nobody means more.
-const BLANK: u64 = 1_000;
+const MAX_BLANK_LINES: u64 = 1_000;
 /// JSON may write one character of a value as six, and there is more in a line than its value.
-const LONGER: u64 = 6;
-const MORE: u64 = 64 << 10;
+const MAX_ESCAPE_FACTOR: u64 = 6;
+const LINE_OVERHEAD: u64 = 64 << 10;
 
 /// What is done about a key that is there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Conflict {
+enum OnConflict {
     Overwrite,
     Skip,
     Fail,
@@ -39,7 +39,7 @@ enum Conflict {
 
 /// What has become of the lines so far.
 #[derive(Clone, Debug, Default, Serialize)]
-struct Imported {
+struct ImportSummary {
     /// Records that were written.
     imported: u64,
     /// Records that were left out: their keys were there, or later writes, or their time was over.
@@ -55,7 +55,7 @@ struct Imported {
 }
 
 /// A record that has been read and not yet written.
-struct Pending {
+struct PendingRecord {
     /// Line number, from 1.
     line: u64,
     expires_at: Option<String>,
@@ -64,149 +64,149 @@ struct Pending {
 
 /// Records that wait to be written together.
 #[derive(Default)]
-struct Waiting {
+struct ImportBatch {
     /// Lines that have come for this part, with and without a record.
-    came: u64,
-    records: Vec<Pending>,
+    line_count: u64,
+    records: Vec<PendingRecord>,
     /// Of those lines.
     bytes: u64,
 }
 
-pub(in crate::http) async fn import(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
+pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
     let conflict = match query.take("on_conflict")?.as_deref() {
-        None | Some("overwrite") => Conflict::Overwrite,
-        Some("skip") => Conflict::Skip,
-        Some("fail") => Conflict::Fail,
-        Some(_) => return Err(refuse::parameter("on_conflict", "it is overwrite, skip or fail")),
+        None | Some("overwrite") => OnConflict::Overwrite,
+        Some("skip") => OnConflict::Skip,
+        Some("fail") => OnConflict::Fail,
+        Some(_) => return Err(reject::parameter("on_conflict", "it is overwrite, skip or fail")),
     };
     query.finish()?;
-    headers::check(call.headers(), &[], &[])?;
-    format::check_media_type(call.headers())?;
-    let deadline = call.deadline()?;
+    headers::check(ctx.headers(), &[], &[])?;
+    format::check_media_type(ctx.headers())?;
+    let deadline = ctx.deadline()?;
     let action = Action::new(&tenant, Verb::Put, Keys::None, 0);
-    let admission = call.port.app.admit(&principal, action, deadline).await?;
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let limits = &admission.tenant().config.limits;
     let limit = limits.max_value_size;
     // A list is charged less than its text, which an export may have in base64.
-    let longest_value = limit.saturating_mul(LONGER).max(2 * list_text_limit(limits));
-    let port = std::sync::Arc::clone(&call.port);
-    let memory = port.app.memory_of(admission.tenant().id);
-    let mut lines = Lines::new(&mut call.upload, memory, longest_value.saturating_add(MORE))?;
-    let mut pace = Pace::new(&port.app, &principal, action, lines.end());
-    let (mut done, mut waiting, mut number, mut blank) = (Imported::default(), Waiting::default(), 0, 0);
+    let max_value_bytes = limit.saturating_mul(MAX_ESCAPE_FACTOR).max(2 * list_text_limit(limits));
+    let port = std::sync::Arc::clone(&ctx.port);
+    let memory = port.app.tenant_memory(admission.tenant().id);
+    let mut lines = LineReader::new(&mut ctx.body, memory, max_value_bytes.saturating_add(LINE_OVERHEAD))?;
+    let mut pacer = StreamThrottle::new(&port.app, &principal, action, lines.deadline());
+    let (mut summary, mut batch, mut line_no, mut blank) = (ImportSummary::default(), ImportBatch::default(), 0, 0);
     loop {
         let next = lines
             .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
             .await;
-        pace.bytes(lines.came());
-        let next = next.map_err(|failure| told(failure, number + 1, &done))?;
-        let is_over = next.is_none();
+        pacer.charge_bytes(lines.take_uncharged());
+        let next = next.map_err(|failure| at_line(failure, line_no + 1, &summary))?;
+        let is_eof = next.is_none();
         // Each of several concatenated files may start with a byte order mark.
         if let Some(line) = next.map(json::strip_bom) {
-            number += 1;
+            line_no += 1;
             blank = if line.iter().all(u8::is_ascii_whitespace) { blank + 1 } else { 0 };
             let read = match blank {
                 0 => match json::parse(&line) {
-                    Ok(sent) => waiting.read((number, &line), sent, port.app.now_ms(), conflict, &mut done),
+                    Ok(parsed) => batch.add_line((line_no, &line), parsed, port.app.now_ms(), conflict, &mut summary),
                     Err(failure) => Err(Box::pin(format::explain(&line, &mut lines)).await.unwrap_or(failure)),
                 },
-                1..=BLANK => Ok(()),
-                _ => Err(too_blank()),
+                1..=MAX_BLANK_LINES => Ok(()),
+                _ => Err(too_many_blank_lines()),
             };
-            read.map_err(|failure| told(failure, number, &done))?;
-            waiting.came += 1;
-            waiting.bytes += line.len() as u64;
+            read.map_err(|failure| at_line(failure, line_no, &summary))?;
+            batch.line_count += 1;
+            batch.bytes += line.len() as u64;
         }
-        if waiting.is_full() || is_over && !waiting.records.is_empty() {
-            pace.turn().await.map_err(|failure| told(failure, number, &done))?;
-            waiting
-                .write(&port.app, &mut pace, principal.claimed(), conflict, &mut done)
+        if batch.is_full() || is_eof && !batch.records.is_empty() {
+            pacer.acquire().await.map_err(|failure| at_line(failure, line_no, &summary))?;
+            batch
+                .write(&port.app, &mut pacer, principal.claimed_id(), conflict, &mut summary)
                 .await?;
-            waiting = Waiting::default();
+            batch = ImportBatch::default();
         }
-        if is_over {
-            return body::json(&done);
+        if is_eof {
+            return body::json(&summary);
         }
     }
 }
 
-impl Waiting {
+impl ImportBatch {
     /// Takes what a line says.
-    fn read(
+    fn add_line(
         &mut self,
-        (number, line): (u64, &Bytes),
-        sent: SentRecord<'_>,
+        (line_no, line): (u64, &Bytes),
+        parsed: ImportLine<'_>,
         now_ms: u64,
-        conflict: Conflict,
-        done: &mut Imported,
+        conflict: OnConflict,
+        summary: &mut ImportSummary,
     ) -> Result<(), Failure> {
-        done.end_seen = false;
-        if sent.is_end()? {
-            done.end_seen = sent.check_count(std::mem::take(&mut done.since_end))?;
+        summary.end_seen = false;
+        if parsed.is_end()? {
+            summary.end_seen = parsed.check_count(std::mem::take(&mut summary.since_end))?;
             return Ok(());
         }
-        done.since_end += 1;
-        let expires_at = sent.expires_at();
-        let Some(operation) = sent.operation(line, now_ms)? else {
-            done.skipped += 1;
+        summary.since_end += 1;
+        let expires_at = parsed.expires_at();
+        let Some(operation) = parsed.into_operation(line, now_ms)? else {
+            summary.skipped += 1;
             return Ok(());
         };
-        self.records.push(Pending {
-            line: number,
+        self.records.push(PendingRecord {
+            line: line_no,
             expires_at,
             operation: match conflict {
-                Conflict::Overwrite => operation,
-                Conflict::Skip | Conflict::Fail => operation.where_absent(),
+                OnConflict::Overwrite => operation,
+                OnConflict::Skip | OnConflict::Fail => operation.if_absent(),
             },
         });
         Ok(())
     }
 
     fn is_full(&self) -> bool {
-        self.came >= LINES_AT_ONCE || self.bytes >= BYTES_AT_ONCE
+        self.line_count >= MAX_BATCH_LINES || self.bytes >= MAX_BATCH_BYTES
     }
 
     /// Writes all records that have not expired meanwhile. Each repetition has at least one record less.
     async fn write(
         mut self,
         app: &App,
-        pace: &mut Pace<'_>,
+        pacer: &mut StreamThrottle<'_>,
         tenant: TenantId,
-        conflict: Conflict,
-        done: &mut Imported,
+        conflict: OnConflict,
+        summary: &mut ImportSummary,
     ) -> Result<(), Failure> {
         while let Some(first) = self.records.first().map(|record| record.line) {
-            let outcome = pace.write(self.command(tenant, conflict)).await;
-            let (part, refusal) = match outcome.map_err(|failure| told(failure, first, done))? {
-                Outcome::Done { answers, .. } => return self.count(answers, done),
-                Outcome::Refused { part, refusal } => (part, refusal),
+            let outcome = pacer.write(self.command(tenant, conflict)).await;
+            let (part, refusal) = match outcome.map_err(|failure| at_line(failure, first, summary))? {
+                WriteOutcome::Applied { results: outcomes, .. } => return self.tally(outcomes, summary),
+                WriteOutcome::Refused { part, refusal } => (part, refusal),
             };
-            let position = if let Part::Operation(position) = part {
+            let position = if let WritePart::Operation(position) = part {
                 position as usize
             } else {
                 0
             };
             let line = self.records.get(position).map_or(first, |record| record.line);
             if refusal != Refusal::TtlTooShort {
-                return Err(told(why(refusal), line, done));
+                return Err(at_line(to_failure(refusal), line, summary));
             }
-            pace.turn().await.map_err(|failure| told(failure, line, done))?;
+            pacer.acquire().await.map_err(|failure| at_line(failure, line, summary))?;
             let (before, now_ms) = (self.records.len(), app.now_ms());
-            let has_expired = |record: &Pending| record.expires_at.as_ref().is_some_and(|moment| expiry::has_passed(moment, now_ms));
+            let has_expired = |record: &PendingRecord| record.expires_at.as_ref().is_some_and(|expiry| expiry::has_passed(expiry, now_ms));
             self.records.retain(|record| record.line != line && !has_expired(record));
-            done.skipped += (before - self.records.len()) as u64;
+            summary.skipped += (before - self.records.len()) as u64;
         }
         Ok(())
     }
 
-    fn command(&self, tenant: TenantId, conflict: Conflict) -> Write {
+    fn command(&self, tenant: TenantId, conflict: OnConflict) -> Write {
         let operations: Vec<_> = self.records.iter().map(|record| record.operation.clone()).collect();
         let may_skip = match conflict {
-            Conflict::Skip => true,
-            Conflict::Overwrite => operations.iter().any(Operation::is_timed),
-            Conflict::Fail => false,
+            OnConflict::Skip => true,
+            OnConflict::Overwrite => operations.iter().any(Operation::has_timestamp),
+            OnConflict::Fail => false,
         };
         Write {
             tenant,
@@ -221,38 +221,38 @@ impl Waiting {
     }
 
     /// Adds the results of a write to the totals, and fails with the first refusal that is not a skip.
-    fn count(&self, answers: Vec<Answer>, done: &mut Imported) -> Result<(), Failure> {
-        let mut refused = None;
-        for (record, answer) in self.records.iter().zip(answers) {
-            match answer {
+    fn tally(&self, outcomes: Vec<OpOutcome>, summary: &mut ImportSummary) -> Result<(), Failure> {
+        let mut first_error = None;
+        for (record, outcome) in self.records.iter().zip(outcomes) {
+            match outcome {
                 Ok(written) => {
-                    done.imported += 1;
-                    done.revision = done.revision.max(written.revision());
+                    summary.imported += 1;
+                    summary.revision = summary.revision.max(written.revision());
                 }
-                Err(Refusal::PreconditionFailed { .. } | Refusal::StaleTimestamp { .. } | Refusal::TtlTooShort) => done.skipped += 1,
-                Err(refusal) => refused = refused.or(Some((record.line, refusal))),
+                Err(Refusal::PreconditionFailed { .. } | Refusal::StaleTimestamp { .. } | Refusal::TtlTooShort) => summary.skipped += 1,
+                Err(refusal) => first_error = first_error.or(Some((record.line, refusal))),
             }
         }
-        refused.map_or(Ok(()), |(line, refusal)| Err(told(why(refusal), line, done)))
+        first_error.map_or(Ok(()), |(line, refusal)| Err(at_line(to_failure(refusal), line, summary)))
     }
 }
 
-fn too_blank() -> Failure {
-    let detail = format!("more than {BLANK} blank lines in a row; leave them out");
+fn too_many_blank_lines() -> Failure {
+    let detail = format!("more than {MAX_BLANK_LINES} blank lines in a row; leave them out");
     Failure::new(Code::InvalidBody, detail)
 }
 
-fn why(refusal: Refusal) -> Failure {
+fn to_failure(refusal: Refusal) -> Failure {
     match refusal {
         Refusal::PreconditionFailed { current } => app::key_exists(current),
-        refusal if refusal.waits_for_sweep() => app::not_swept(),
+        refusal if refusal.waits_for_sweep() => app::sweep_incomplete(),
         refusal => app::refused(refusal),
     }
 }
 
 /// With the line that is at fault, and how far the import came.
-fn told(Failure(mut problem): Failure, line: u64, done: &Imported) -> Failure {
-    let Imported { imported, skipped, .. } = done;
+fn at_line(Failure(mut problem): Failure, line: u64, summary: &ImportSummary) -> Failure {
+    let ImportSummary { imported, skipped, .. } = summary;
     problem.detail = format!(
         "line {line}: {}; {imported} records were imported before, {skipped} left out",
         problem.detail

@@ -6,117 +6,118 @@
 use axum::{http::header, response::Response};
 use kvfleet_api::{Code, header as kv};
 
-use super::written::answer_once;
+use super::write_response::build_idempotent;
 use crate::{
-    app::{Action, Beside, Keys, Verb, check_sizes, refused, value_too_large},
+    app::{Action, Keys, PatchOptions, Verb, check_sizes, refused, value_too_large},
     http::request::{
-        body::Received,
-        call::Call,
-        condition, expiry, headers,
+        body::BufferedBody,
+        condition,
+        context::RequestContext,
+        expiry, headers,
         idempotency::Payload,
         key,
-        kind::{self, Declared, media_type},
+        kind::{self, DeclaredKind, media_type},
         metadata,
-        patch::{Patch, Unfit},
-        prefer::Returned,
-        refuse, timestamp,
+        patch::{Patch, PatchError},
+        prefer::PreferReturn,
+        reject, timestamp,
     },
     protocol::{json, problem::Failure},
     state::{Kind, NewValue, Operation, Update},
 };
 
-pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Option<String>) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
-    let key = key::of(in_path.as_deref(), &mut query)?;
-    let ttl = expiry::of_write(&mut query, || call.port.app.now_ms())?;
-    let said = timestamp::of_write(&mut query)?;
-    let ack = call.ack(&mut query)?;
+pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let ttl = expiry::from_query(&mut query, || ctx.port.app.now_ms())?;
+    let timestamp_ms = timestamp::from_query(&mut query)?;
+    let ack = ctx.ack(&mut query)?;
     query.finish()?;
     headers::check(
-        call.headers(),
+        ctx.headers(),
         &[kv::KIND, kv::IF_REVISION, kv::META_PREFIX, kv::METADATA, kv::IDEMPOTENCY_KEY],
         &[header::IF_MATCH],
     )?;
-    let conditions = condition::of_write(call.headers())?;
-    let declared = Declared::of(call.headers())?;
-    let metadata = metadata::of_write(call.headers())?;
-    let deadline = call.deadline()?;
+    let conditions = condition::for_write(ctx.headers())?;
+    let declared = DeclaredKind::parse(ctx.headers())?;
+    let metadata = metadata::from_headers(ctx.headers())?;
+    let deadline = ctx.deadline()?;
 
-    let action = Action::new(&tenant, Verb::Put, Keys::One(&key), call.upload.announced());
-    let admission = call.port.app.admit(&principal, action, deadline).await?;
+    let action = Action::new(&tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &metadata)?;
-    let condition = conditions.resolve(&call.port.app, (&principal, &action), &key, deadline).await?;
+    let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
     let limit = admission.tenant().config.limits.max_value_size;
-    let memory = call.port.app.memory(&admission);
-    let Received { value, share } = call.upload.read(limit, Some(memory), || value_too_large(limit)).await?;
-    let deadline = call.deadline()?;
+    let memory = ctx.port.app.memory(&admission);
+    let BufferedBody { value, share } = ctx.body.read(limit, Some(memory), || value_too_large(limit)).await?;
+    let deadline = ctx.deadline()?;
     let media = declared.content_type.as_deref().map(media_type).unwrap_or_default();
     let value = match media.as_str() {
         "application/merge-patch+json" | "application/json-patch+json" => json::to_utf8(value)?,
         _ => declared.decode(value)?,
     };
-    let preferred = Returned::preferred(call.headers());
+    let preferred = PreferReturn::parse(ctx.headers());
     let payload = match media.as_str() {
         "application/merge-patch+json" | "application/json-patch+json" => Payload::Command(&media),
         _ if declared.kind == Kind::Json => Payload::JsonValue,
         _ => Payload::Opaque,
     };
-    let ids = call.request_ids((&value, payload), preferred != Some(Returned::Minimal))?;
-    let app = &call.port.app;
-    let steps = match media.as_str() {
+    let ids = ctx.request_ids((&value, payload), preferred != Some(PreferReturn::Minimal))?;
+    let app = &ctx.port.app;
+    let json_patch = match media.as_str() {
         "application/merge-patch+json" => Some(Patch::Merge(json::parse(&value)?)),
-        "application/json-patch+json" => Some(Patch::Steps(json::parse(&value)?)),
+        "application/json-patch+json" => Some(Patch::Json(json::parse(&value)?)),
         _ => None,
     };
-    let done = if let Some(steps) = steps {
-        if call.headers().contains_key(kv::KIND) {
-            return Err(refuse::parameter(
+    let result = if let Some(json_patch) = json_patch {
+        if ctx.headers().contains_key(kv::KIND) {
+            return Err(reject::parameter(
                 "KV-Kind",
                 "a patch of JSON leaves the record's kind; leave the header out",
             ));
         }
-        let sent = value.len() as u64;
-        let beside = Beside {
+        let patch_bytes = value.len() as u64;
+        let attrs = PatchOptions {
             metadata,
             ttl,
             condition,
-            said,
-            sent,
+            timestamp_ms,
+            patch_bytes,
             request: None,
         };
         let change = |text: &str| {
-            let patched = steps.apply(text).map_err(unfit)?;
+            let patched = json_patch.apply(text).map_err(to_failure)?;
             // Before it is logged: the state machine would refuse it.
             if patched.len() as u64 > limit {
                 Err(value_too_large(limit))
             } else if kind::is_too_deep(patched.as_bytes()) {
-                Err(unfit(Unfit::Deep))
+                Err(to_failure(PatchError::TooDeep))
             } else {
                 Ok(patched)
             }
         };
         let caller = (&principal, &admission);
-        let patch = |beside, request| app.patch(caller, &key, Beside { request, ..beside }, &change, deadline);
-        Box::pin(ids.submit(beside, patch)).await?
+        let patch = |attrs, request| app.patch(caller, &key, PatchOptions { request, ..attrs }, &change, deadline);
+        Box::pin(ids.submit(attrs, patch)).await?
     } else {
-        let by_name = call.headers().contains_key(kv::KIND);
-        let named = by_name || !media.is_empty();
-        let new = if value.is_empty() && !named {
+        let has_kind_header = ctx.headers().contains_key(kv::KIND);
+        let is_declared = has_kind_header || !media.is_empty();
+        let new_value = if value.is_empty() && !is_declared {
             None
         } else {
             let kinds = match declared.kind {
                 // As a counter is served.
-                Kind::String if !by_name && named => vec![Kind::String, Kind::Counter],
-                Kind::Json if !by_name && named => vec![Kind::Json, Kind::List],
-                kind if named => vec![kind],
-                _ => kind::fitting(&value),
+                Kind::String if !has_kind_header && is_declared => vec![Kind::String, Kind::Counter],
+                Kind::Json if !has_kind_header && is_declared => vec![Kind::Json, Kind::List],
+                kind if is_declared => vec![kind],
+                _ => kind::valid_kinds(&value),
             };
             let kinds = kinds
                 .into_iter()
-                .filter(|kind| !matches!(kind, Kind::Counter | Kind::List) || by_name || kind::check(*kind, &value).is_ok())
+                .filter(|kind| !matches!(kind, Kind::Counter | Kind::List) || has_kind_header || kind::check(*kind, &value).is_ok())
                 .collect();
-            if named {
+            if is_declared {
                 kind::check(declared.kind, &value)?;
             }
             let content_type = declared.content_type;
@@ -128,40 +129,40 @@ pub(in crate::http) async fn patch(call: &mut Call, tenant: String, in_path: Opt
         };
         let update = Operation::Update(Update {
             key: key.clone(),
-            value: new,
+            value: new_value,
             metadata,
             ttl,
             condition,
         });
-        let once = |update, request| app.once(&admission, (update, request), deadline);
-        ids.submit(update.said_at(said), once).await?.map_err(refused)?
+        let propose = |update, request| app.write_once(&admission, (update, request), deadline);
+        ids.submit(update.with_timestamp(timestamp_ms), propose).await?.map_err(refused)?
     };
-    call.port.app.acknowledge(ack, done.revision(), deadline).await?;
+    ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop(share);
-    let place = (admission.tenant().name.clone(), key);
-    answer_once(call, &principal, place, (&done, Returned::Representation), deadline).await
+    let target = (admission.tenant().name.clone(), key);
+    build_idempotent(ctx, &principal, target, (&result, PreferReturn::Representation), deadline).await
 }
 
-fn unfit(unfit: Unfit) -> Failure {
-    let pointed = |code: Code, path: String, detail: &str| {
-        let named = if path.is_empty() { "the value" } else { &path };
-        Failure::new(code, format!("{named} {detail}; nothing was changed")).pointer(&path)
+fn to_failure(error: PatchError) -> Failure {
+    let at_path = |code: Code, path: String, detail: &str| {
+        let subject = if path.is_empty() { "the value" } else { &path };
+        Failure::new(code, format!("{subject} {detail}; nothing was changed")).pointer(&path)
     };
-    let refuse = |path: String, detail: &str| pointed(Code::UnsupportedPatch, path, detail);
-    match unfit {
+    let unsupported = |path: String, detail: &str| at_path(Code::UnsupportedPatch, path, detail);
+    match error {
         // RFC 5789, 2.2: the patch is well formed, and conflicts with the state of the record.
-        Unfit::Path(path) => pointed(Code::Conflict, path, "is not there, or cannot hold what the patch puts there"),
-        Unfit::Test(path) => pointed(Code::Conflict, path, "is not what the patch expects"),
-        Unfit::Malformed(path) => refuse(
+        PatchError::PathNotFound(path) => at_path(Code::Conflict, path, "is not there, or cannot hold what the patch puts there"),
+        PatchError::TestFailed(path) => at_path(Code::Conflict, path, "is not what the patch expects"),
+        PatchError::InvalidPath(path) => unsupported(
             path,
             "is not a valid path: it begins with a slash, has at most 128 parts, and does not lie inside the value that is moved",
         ),
-        Unfit::Deep => refuse(String::new(), "is patched at most 128 levels deep"),
-        Unfit::Large => refuse(
+        PatchError::TooDeep => unsupported(String::new(), "is patched at most 128 levels deep"),
+        PatchError::TooCostly => unsupported(
             String::new(),
             "is too large for all that the patch does; send several smaller ones, or PUT the new value",
         ),
-        Unfit::Name => refuse(
+        PatchError::InvalidName => unsupported(
             String::new(),
             "or the patch has a name with half of a surrogate pair; PUT a corrected value",
         ),

@@ -5,37 +5,37 @@ use kvfleet_api::tenant::bounds;
 use serde::Serialize;
 
 use crate::{
-    app::{Listing, PageLimits},
+    app::{PageLimits, PageResult},
     http::{
-        reply::{
+        request::{context::RequestContext, cursor, headers, query::Query, reject},
+        response::{
             body,
-            item::Part,
-            page::{FRAME, Form, Measure, Page, Rest},
+            item::Detail,
+            page::{Continuation, PAGE_OVERHEAD, PageOptions, PageWriter, SizeMeasure},
         },
-        request::{call::Call, cursor, headers, query::Query, refuse},
     },
     protocol::problem::Failure,
-    state::{Collect, Reached, Record, ScanRange},
+    state::{PageSink, Record, ScanPosition, ScanRange},
 };
 
 /// The most records of a page (docs/api.md, limits).
-pub(super) const MOST_ITEMS: u64 = 1_000;
+pub(super) const MAX_PAGE_ITEMS: u64 = 1_000;
 
 /// The most bytes of a page.
-pub(super) const MOST_BYTES: u64 = 8 << 20;
+pub(super) const MAX_PAGE_BYTES: u64 = 8 << 20;
 
 /// What a scan answers with.
 #[derive(Clone, Copy, Debug)]
-enum Wanted {
+enum ScanMode {
     /// Records, so many at most.
-    Items(usize, Form),
+    Items(usize, PageOptions),
     /// How many there are.
     Count,
 }
 
-pub(in crate::http) async fn scan(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
+pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
     let mut range = ScanRange {
         prefix: query.take("prefix")?,
         start: query.take("start")?,
@@ -45,66 +45,66 @@ pub(in crate::http) async fn scan(call: &mut Call, tenant: String) -> Result<Res
         ..ScanRange::default()
     };
     // A count has no records, so what says how they come is refused with it, as any parameter that is not taken.
-    let wanted = if query.flag("count")? {
-        Wanted::Count
+    let mode = if query.flag("count")? {
+        ScanMode::Count
     } else {
         range.delimiter = query.take("delimiter")?;
-        page_of(call, &mut query)?
+        parse_page(ctx, &mut query)?
     };
-    let reading = call.reading(&mut query)?;
-    let resumed = query.take("cursor")?;
+    let options = ctx.read_options(&mut query)?;
+    let cursor_text = query.take("cursor")?;
     query.finish()?;
-    headers::check(call.headers(), &[], &[])?;
-    check(&range)?;
-    let deadline = call.deadline()?;
+    headers::check(ctx.headers(), &[], &[])?;
+    check_range(&range)?;
+    let deadline = ctx.deadline()?;
 
-    let owner = cursor::owner(principal.claimed_name(), call.port.relay.shard());
+    let owner = cursor::owner(principal.claimed_name(), ctx.port.relay.shard());
     let mut page_range = range.clone();
-    if let Some(text) = resumed {
-        page_range = page_range.after(cursor::parse(&owner, &range, &text)?);
+    if let Some(text) = cursor_text {
+        page_range = page_range.after(cursor::decode(&owner, &range, &text)?);
     }
-    let folds = range.delimiter.is_some();
-    let cursor_of = |next: Option<Reached>| next.map(|reached| cursor::after(&owner, &range, &reached));
-    let place = (tenant.as_str(), page_range);
-    match wanted {
-        Wanted::Items(items, form) => {
+    let has_delimiter = range.delimiter.is_some();
+    let encode_cursor = |next: Option<ScanPosition>| next.map(|position| cursor::encode(&owner, &range, &position));
+    let target = (tenant.as_str(), page_range);
+    match mode {
+        ScanMode::Items(items, page_options) => {
             let limits = PageLimits {
                 items,
-                memory: form.bytes + form.beside,
+                memory: page_options.max_bytes + page_options.overhead,
             };
-            let begin = move |now_ms, share| {
-                let page = Page::new(form, now_ms, share);
-                if folds { page.with_prefixes() } else { page }
+            let new_page = move |now_ms, share| {
+                let page = PageWriter::new(page_options, now_ms, share);
+                if has_delimiter { page.with_prefixes() } else { page }
             };
-            let listing = call.port.app.scan(&principal, place, limits, reading, deadline, begin).await?;
-            let Listing { page, next, seen } = listing;
-            call.saw(&seen);
-            Ok(page.response(&cursor_of(next).map_or(Rest::None, Rest::Cursor), seen.revision))
+            let listing = ctx.port.app.scan(&principal, target, limits, options, deadline, new_page).await?;
+            let PageResult { page, next, info } = listing;
+            ctx.record_read(&info);
+            Ok(page.into_response(&encode_cursor(next).map_or(Continuation::None, Continuation::Cursor), info.revision))
         }
-        Wanted::Count => {
+        ScanMode::Count => {
             // Only the rows that one page looks at bound it.
             let limits = PageLimits {
                 items: usize::MAX,
-                memory: FRAME,
+                memory: PAGE_OVERHEAD,
             };
-            let begin = |_, _| Count(0);
-            let listing = call.port.app.scan(&principal, place, limits, reading, deadline, begin).await?;
-            let Listing { page, next, seen } = listing;
-            call.saw(&seen);
-            body::json(&Counted {
+            let new_page = |_, _| CountSink(0);
+            let listing = ctx.port.app.scan(&principal, target, limits, options, deadline, new_page).await?;
+            let PageResult { page, next, info } = listing;
+            ctx.record_read(&info);
+            body::json(&CountResponse {
                 count: page.0,
-                cursor: cursor_of(next),
-                revision: seen.revision,
+                cursor: encode_cursor(next),
+                revision: info.revision,
             })
         }
     }
 }
 
 /// Counts records, and keeps none.
-pub(super) struct Count(pub(super) u64);
+pub(super) struct CountSink(pub(super) u64);
 
-impl Collect for Count {
-    fn takes_values(&self) -> bool {
+impl PageSink for CountSink {
+    fn needs_values(&self) -> bool {
         false
     }
 
@@ -116,7 +116,7 @@ impl Collect for Count {
 
 /// The answer of a count: with a cursor, it is a part of the whole.
 #[derive(Serialize)]
-pub(super) struct Counted {
+pub(super) struct CountResponse {
     pub(super) count: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cursor: Option<String>,
@@ -124,33 +124,38 @@ pub(super) struct Counted {
 }
 
 /// The most records, the most bytes of them, and how much of each. The cluster's page unless the caller asks for another size.
-fn page_of(call: &Call, query: &mut Query) -> Result<Wanted, Failure> {
-    let items = bounded(query, "limit", call.port.app.latest().settings().scan_items.into(), MOST_ITEMS)?;
-    let form = Form {
-        bytes: most_bytes(call, query)?,
-        measure: Measure::Content,
-        beside: FRAME,
-        part: if query.flag("keys_only")? { Part::Key } else { Part::Whole },
+fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failure> {
+    let items = bounded(
+        query,
+        "limit",
+        ctx.port.app.latest_view().settings().scan_items.into(),
+        MAX_PAGE_ITEMS,
+    )?;
+    let page_options = PageOptions {
+        max_bytes: parse_max_bytes(ctx, query)?,
+        measure: SizeMeasure::Content,
+        overhead: PAGE_OVERHEAD,
+        detail: if query.flag("keys_only")? { Detail::KeyOnly } else { Detail::Full },
     };
-    Ok(Wanted::Items(usize::try_from(items).unwrap_or(1), form))
+    Ok(ScanMode::Items(usize::try_from(items).unwrap_or(1), page_options))
 }
 
 /// `max_bytes=`
-pub(super) fn most_bytes(call: &Call, query: &mut Query) -> Result<u64, Failure> {
-    bounded(query, "max_bytes", call.port.app.latest().settings().scan_bytes, MOST_BYTES)
+pub(super) fn parse_max_bytes(ctx: &RequestContext, query: &mut Query) -> Result<u64, Failure> {
+    bounded(query, "max_bytes", ctx.port.app.latest_view().settings().scan_bytes, MAX_PAGE_BYTES)
 }
 
 /// A limit of the caller's own; above the ceiling it is refused, not cut down.
 pub(super) fn bounded(query: &mut Query, name: &str, default: u64, ceiling: u64) -> Result<u64, Failure> {
     match query.number(name)? {
         None => Ok(default.clamp(1, ceiling)),
-        Some(wanted) if (1..=ceiling).contains(&wanted) => Ok(wanted),
-        Some(_) => Err(refuse::above(name, ceiling)),
+        Some(value) if (1..=ceiling).contains(&value) => Ok(value),
+        Some(_) => Err(reject::out_of_range(name, ceiling)),
     }
 }
 
 /// No key is longer, so a longer bound is a mistake.
-pub(super) fn check(range: &ScanRange) -> Result<(), Failure> {
+pub(super) fn check_range(range: &ScanRange) -> Result<(), Failure> {
     for (name, bound) in [
         ("prefix", &range.prefix),
         ("start", &range.start),
@@ -160,11 +165,11 @@ pub(super) fn check(range: &ScanRange) -> Result<(), Failure> {
     ] {
         if bound.as_ref().is_some_and(|bound| bound.len() > bounds::KEY_LENGTH_MAX as usize) {
             let detail = format!("it is longer than any key: {} bytes", bounds::KEY_LENGTH_MAX);
-            return Err(refuse::parameter(name, detail));
+            return Err(reject::parameter(name, detail));
         }
     }
     if range.delimiter.as_deref() == Some("") {
-        return Err(refuse::parameter("delimiter", "it has at least one character"));
+        return Err(reject::parameter("delimiter", "it has at least one character"));
     }
     Ok(())
 }

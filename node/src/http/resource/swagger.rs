@@ -14,15 +14,15 @@ use kvfleet_api::Code;
 
 use crate::{
     http::{
-        reply::body,
-        request::{call::Call, coding::Coding},
+        request::{coding::Coding, context::RequestContext},
+        response::body,
     },
     protocol::problem::Failure,
 };
 
 /// Nothing is loaded from elsewhere, no script stands in the page, and no other page may show this one: a token is pasted here.
 /// Swagger UI has small pictures in its styles.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 struct File {
@@ -74,29 +74,29 @@ fn file(name: &str) -> Option<File> {
 }
 
 /// A file, by what follows `/docs`.
-pub(in crate::http) fn read(call: &Call, path: &str) -> Result<Response, Failure> {
-    call.query()?.finish()?;
+pub(in crate::http) fn read(ctx: &RequestContext, path: &str) -> Result<Response, Failure> {
+    ctx.query()?.finish()?;
     // Relative, for proxies that put a path of their own before ours.
-    let start = match path {
+    let redirect = match path {
         "" => "docs/swagger/index.html",
         "/" | "/swagger" => "swagger/index.html",
         "/swagger/" => "index.html",
         _ => "",
     };
-    if !start.is_empty() {
-        return Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, start)]).into_response());
+    if !redirect.is_empty() {
+        return Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, redirect)]).into_response());
     }
     let Some(file) = path.strip_prefix("/swagger/").and_then(file) else {
         let detail = "there is no such page; the calls are at /api/v1/docs/swagger/index.html, each error at /api/v1/docs/errors/<code>";
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
-    let needs_decoding = file.compressed && !Coding::accepts_gzip(call.headers());
+    let needs_decoding = file.compressed && !Coding::accepts_gzip(ctx.headers());
     let plain = needs_decoding.then(|| file.decompressed()).flatten();
-    let mut response = body::typed(file.content_type, plain.unwrap_or(file.bytes).into());
+    let mut response = body::with_type(file.content_type, plain.unwrap_or(file.bytes).into());
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CACHE_CONTROL, "public, max-age=3600"),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CONTENT_SECURITY_POLICY, CSP),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ] {

@@ -8,22 +8,22 @@ use kvfleet_api::v0_1;
 
 use crate::{
     http::{
-        reply::body,
-        request::{call::Call, headers},
+        request::{context::RequestContext, headers},
+        response::body,
     },
-    protocol::{caller, problem::Failure},
+    protocol::{legacy_client, problem::Failure},
 };
 
-pub(in crate::http) async fn usage(call: &mut Call, tenant: String) -> Result<Response, Failure> {
-    let principal = call.principal()?;
-    let mut query = call.query()?;
-    let reading = call.reading(&mut query)?;
+pub(in crate::http) async fn usage(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let options = ctx.read_options(&mut query)?;
     query.finish()?;
-    headers::check(call.headers(), &[], &[])?;
-    let deadline = call.deadline()?;
-    let (usage, seen) = call.port.app.usage(&principal, &tenant, reading, deadline).await?;
-    call.saw(&seen);
-    let mut response = match caller::is_v0_1(call.headers()) {
+    headers::check(ctx.headers(), &[], &[])?;
+    let deadline = ctx.deadline()?;
+    let (usage, info) = ctx.port.app.usage(&principal, &tenant, options, deadline).await?;
+    ctx.record_read(&info);
+    let mut response = match legacy_client::is_v0_1(ctx.headers()) {
         true => body::json(&v0_1::usage_response(&usage)),
         false => body::json(&usage),
     }?;

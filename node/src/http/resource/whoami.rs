@@ -8,8 +8,8 @@ use serde::Serialize;
 use crate::{
     app::{Action, Keys, Principal, Verb},
     http::{
-        reply::body,
-        request::{call::Call, headers},
+        request::{context::RequestContext, headers},
+        response::body,
         time,
     },
     protocol::problem::Failure,
@@ -24,18 +24,18 @@ struct Whoami<'a> {
     expires_at: Option<String>,
 }
 
-pub(in crate::http) async fn whoami(call: &mut Call) -> Result<Response, Failure> {
-    let claims = call.claims()?;
-    call.query()?.finish()?;
-    headers::check(call.headers(), &[], &[])?;
-    let deadline = call.deadline()?;
+pub(in crate::http) async fn whoami(ctx: &mut RequestContext) -> Result<Response, Failure> {
+    let claims = ctx.claims()?;
+    ctx.query()?.finish()?;
+    headers::check(ctx.headers(), &[], &[])?;
+    let deadline = ctx.deadline()?;
     let principal = Principal::Bearer(Arc::clone(&claims));
     let action = Action::new(&claims.sub, Verb::Whoami, Keys::None, 0);
-    call.port.app.admit(&principal, action, deadline).await?;
+    ctx.port.app.admit(&principal, action, deadline).await?;
     body::json(&Whoami {
-        cluster: call.port.auth.cluster(),
+        cluster: ctx.port.auth.cluster(),
         tenant: &claims.sub,
         scope: claims.scope.split(' ').filter(|scope| !scope.is_empty()).collect(),
-        expires_at: claims.exp.map(|end| time::to_text(end.saturating_mul(1_000))),
+        expires_at: claims.exp.map(|seconds| time::format(seconds.saturating_mul(1_000))),
     })
 }

@@ -9,10 +9,10 @@ use kvfleet_api::Code;
 use crate::protocol::problem::{self, Failure};
 
 /// The longest path with query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four of them, and a cursor.
-const LONGEST_TARGET: usize = 32 << 10;
+const MAX_TARGET_BYTES: usize = 32 << 10;
 
 /// The most bytes of headers: tenants' metadata (8 KiB), a token (4 KiB), and what proxies add.
-const LONGEST_HEADERS: usize = 32 << 10;
+const MAX_HEADER_BYTES: usize = 32 << 10;
 
 /// hyper's default limit on header lines. A higher one would cost two heap allocations per request.
 const MAX_HEADERS: usize = 100;
@@ -41,9 +41,9 @@ pub(super) fn check<B>(request: &Request<B>) -> Result<(), Failure> {
 }
 
 /// Builds the response to a request that has failed [`check`].
-pub(super) fn refusal(mut failure: Failure) -> Response {
+pub(super) fn error_response(mut failure: Failure) -> Response {
     let parent = HeaderValue::try_from(start_trace(&mut failure));
-    let mut response = problem::answer(*failure.0);
+    let mut response = problem::to_response(*failure.0);
     if let Ok(parent) = parent {
         response.headers_mut().insert("traceparent", parent);
     }
@@ -52,8 +52,8 @@ pub(super) fn refusal(mut failure: Failure) -> Response {
 
 /// Gives the problem a trace id, and returns the `traceparent` for it.
 fn start_trace(Failure(problem): &mut Failure) -> String {
-    problem.trace_id = problem::trace_id();
-    format!("00-{}-{:016x}-00", problem.trace_id, problem::random())
+    problem.trace_id = problem::new_trace_id();
+    format!("00-{}-{:016x}-00", problem.trace_id, problem::random_id())
 }
 
 /// Checks the size limits of the data port, which are far below hyper's.
@@ -61,13 +61,13 @@ pub(crate) fn check_size(head: &Parts) -> Result<(), Failure> {
     if head
         .uri
         .path_and_query()
-        .is_some_and(|target| target.as_str().len() > LONGEST_TARGET)
+        .is_some_and(|target| target.as_str().len() > MAX_TARGET_BYTES)
     {
-        return Err(too_large("the path with its query", LONGEST_TARGET, 414));
+        return Err(too_large("the path with its query", MAX_TARGET_BYTES, 414));
     }
     let bytes: usize = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
-    if bytes > LONGEST_HEADERS {
-        return Err(too_large("all headers together", LONGEST_HEADERS, 431));
+    if bytes > MAX_HEADER_BYTES {
+        return Err(too_large("all headers together", MAX_HEADER_BYTES, 431));
     }
     Ok(())
 }
@@ -80,7 +80,7 @@ fn is_host(text: &str) -> bool {
 }
 
 /// Tests whether the client asks to keep an HTTP/1.0 connection open.
-pub(super) fn asks_keep_alive(headers: &HeaderMap) -> bool {
+pub(super) fn requests_keep_alive(headers: &HeaderMap) -> bool {
     let lines = headers
         .get_all(header::CONNECTION)
         .into_iter()
@@ -90,7 +90,7 @@ pub(super) fn asks_keep_alive(headers: &HeaderMap) -> bool {
 }
 
 /// Builds the complete response to a head that hyper has rejected with `status`. `unparsed` is hyper's read buffer.
-pub(super) fn rejection(status: StatusCode, unparsed: &[u8]) -> Vec<u8> {
+pub(super) fn raw_error_response(status: StatusCode, unparsed: &[u8]) -> Vec<u8> {
     let mut failure = diagnose(status, unparsed);
     let parent = start_trace(&mut failure);
     let body = serde_json::to_string(&failure.0).unwrap_or_default();
@@ -114,11 +114,11 @@ fn diagnose(status: StatusCode, unparsed: &[u8]) -> Failure {
     let mut lines = unparsed
         .split(|byte| *byte == b'\n')
         .take_while(|line| !line.trim_ascii().is_empty());
-    if lines.next().is_some_and(|request_line| request_line.len() > LONGEST_TARGET) {
-        return too_large("the path with its query", LONGEST_TARGET, 414);
+    if lines.next().is_some_and(|request_line| request_line.len() > MAX_TARGET_BYTES) {
+        return too_large("the path with its query", MAX_TARGET_BYTES, 414);
     }
     if lines.count() <= MAX_HEADERS {
-        return too_large("all headers together", LONGEST_HEADERS, 431);
+        return too_large("all headers together", MAX_HEADER_BYTES, 431);
     }
     let detail = format!("a request may have at most {MAX_HEADERS} headers; send many metadata entries as one JSON object in KV-Metadata");
     let mut failure = Failure::new(Code::RequestTooLarge, detail).limit(MAX_HEADERS as u64);
@@ -127,8 +127,8 @@ fn diagnose(status: StatusCode, unparsed: &[u8]) -> Failure {
 }
 
 /// A request whose head is too large. One code, two statuses: HTTP tells the target from the headers.
-fn too_large(what: &str, limit: usize, status: u16) -> Failure {
-    let detail = format!("{what} may have at most {limit} bytes");
+fn too_large(subject: &str, limit: usize, status: u16) -> Failure {
+    let detail = format!("{subject} may have at most {limit} bytes");
     let Failure(mut problem) = Failure::new(Code::RequestTooLarge, detail).limit(limit as u64);
     problem.status = status;
     Failure(problem)

@@ -29,7 +29,7 @@ impl BodyState {
         }
         self.is_unread.store(true, Ordering::Release);
         let state = Some(Arc::clone(self));
-        Body::new(Tracked { body, state })
+        Body::new(TrackedBody { body, state })
     }
 
     /// Tests whether a part of the body has not been read.
@@ -52,13 +52,13 @@ impl BodyState {
     }
 }
 
-struct Tracked {
+struct TrackedBody {
     body: Incoming,
     /// None after the end of the body: the state then belongs to the next request.
     state: Option<Arc<BodyState>>,
 }
 
-impl hyper::body::Body for Tracked {
+impl hyper::body::Body for TrackedBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -84,7 +84,7 @@ impl hyper::body::Body for Tracked {
     }
 }
 
-impl Drop for Tracked {
+impl Drop for TrackedBody {
     fn drop(&mut self) {
         if let Some(state) = &self.state {
             state.is_abandoned.store(true, Ordering::Release);

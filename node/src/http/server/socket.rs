@@ -22,21 +22,21 @@ use tokio::{
 };
 
 use super::{head, request_body::BodyState};
-use crate::net::connections::Activity;
+use crate::net::connections::ConnectionActivity;
 
 /// Input that is discarded at most: more than the largest body of any call but an import.
-const DRAIN_BYTES: u64 = 64 << 20;
+const MAX_DRAIN_BYTES: u64 = 64 << 20;
 /// Draining ends after this long without input.
-const DRAIN_IDLE: Duration = Duration::from_secs(10);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Draining may take as long as an accepted body, plus the time for the discarded bytes at [`MIN_BYTES_PER_SECOND`].
-const DRAIN_TIME: Duration = Duration::from_secs(75);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(75);
 const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
 /// The delay per MiB after a 429, so that a tenant cannot take unlimited bandwidth with refused requests.
 const RATE_LIMITED_MS_PER_MIB: u64 = 100;
 
 pub(super) struct Socket<S> {
     stream: S,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     body: Arc<BodyState>,
     /// The status of hyper's own response, if it wrote one.
     withheld: Option<StatusCode>,
@@ -44,7 +44,7 @@ pub(super) struct Socket<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
-    pub(super) fn new(stream: S, activity: Arc<Activity>, body: Arc<BodyState>) -> Self {
+    pub(super) fn new(stream: S, activity: Arc<ConnectionActivity>, body: Arc<BodyState>) -> Self {
         Socket {
             stream,
             activity,
@@ -59,35 +59,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         if self.withheld.is_none() && !self.body.is_unread() {
             return;
         }
-        let rejection = self.withheld.map(|status| head::rejection(status, &unparsed));
+        let rejection = self.withheld.map(|status| head::raw_error_response(status, &unparsed));
         drop(unparsed);
         let shutdown = async {
             self.stream.write_all(&rejection.unwrap_or_default()).await?;
             self.stream.shutdown().await
         };
         // An error may only mean that hyper has shut it down already. On a broken socket, draining ends at once.
-        let _ = timeout(DRAIN_IDLE, shutdown).await;
+        let _ = timeout(DRAIN_IDLE_TIMEOUT, shutdown).await;
         self.drain().await;
     }
 
     async fn drain(&mut self) {
-        let begun = Instant::now();
+        let start = Instant::now();
         loop {
             if self.body.is_rate_limited() {
-                sleep_until(begun + Duration::from_millis((self.discarded >> 20) * RATE_LIMITED_MS_PER_MIB)).await;
+                sleep_until(start + Duration::from_millis((self.discarded >> 20) * RATE_LIMITED_MS_PER_MIB)).await;
             }
-            let end = begun + DRAIN_TIME + Duration::from_secs(self.discarded / MIN_BYTES_PER_SECOND);
-            let deadline = end.min(Instant::now() + DRAIN_IDLE);
+            let end = start + DRAIN_TIMEOUT + Duration::from_secs(self.discarded / MIN_BYTES_PER_SECOND);
+            let deadline = end.min(Instant::now() + DRAIN_IDLE_TIMEOUT);
             if timeout_at(deadline, poll_fn(|context| self.poll_discard(context))).await != Ok(true) {
                 return;
             }
         }
     }
 
-    /// Discards some input. Returns false at the end of the input, or of [`DRAIN_BYTES`].
+    /// Discards some input. Returns false at the end of the input, or of [`MAX_DRAIN_BYTES`].
     #[inline(never)]
     fn poll_discard(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        if self.discarded >= DRAIN_BYTES {
+        if self.discarded >= MAX_DRAIN_BYTES {
             return Poll::Ready(false);
         }
         let mut buffer = [MaybeUninit::uninit(); 32 << 10];
@@ -170,32 +170,36 @@ mod tests {
     use super::*;
 
     /// Drains a client that sends `size` bytes after each `pause`. Returns the discarded bytes and the simulated seconds.
-    async fn drained(size: usize, pause: Duration, body: BodyState) -> (u64, u64) {
+    async fn run_drain(size: usize, pause: Duration, body: BodyState) -> (u64, u64) {
         let (stream, mut client) = tokio::io::duplex(1 << 20);
         tokio::spawn(async move {
             while client.write_all(&vec![0; size]).await.is_ok() {
                 tokio::time::sleep(pause).await;
             }
         });
-        let begun = Instant::now();
-        let mut socket = Socket::new(stream, Arc::new(Activity::new(begun)), Arc::new(body));
+        let start = Instant::now();
+        let mut socket = Socket::new(stream, Arc::new(ConnectionActivity::new(start)), Arc::new(body));
         socket.drain().await;
-        (socket.discarded, begun.elapsed().as_secs())
+        (socket.discarded, start.elapsed().as_secs())
     }
 
     #[tokio::test(start_paused = true)]
     async fn draining_is_bounded_by_progress_and_bytes() {
         let seconds = Duration::from_secs;
-        assert_eq!(drained(1, seconds(60), BodyState::default()).await, (1, 10), "silent");
-        assert_eq!(drained(1, seconds(9), BodyState::default()).await, (9, 75), "dripping");
+        assert_eq!(run_drain(1, seconds(60), BodyState::default()).await, (1, 10), "silent");
+        assert_eq!(run_drain(1, seconds(9), BodyState::default()).await, (9, 75), "dripping");
         assert_eq!(
-            drained(256 << 10, seconds(1), BodyState::default()).await,
-            (DRAIN_BYTES, 255),
+            run_drain(256 << 10, seconds(1), BodyState::default()).await,
+            (MAX_DRAIN_BYTES, 255),
             "steady"
         );
-        assert_eq!(drained(1 << 20, seconds(0), BodyState::default()).await, (DRAIN_BYTES, 0), "fast");
+        assert_eq!(
+            run_drain(1 << 20, seconds(0), BodyState::default()).await,
+            (MAX_DRAIN_BYTES, 0),
+            "fast"
+        );
         let rate_limited = BodyState::default();
         rate_limited.set_rate_limited();
-        assert_eq!(drained(1 << 20, seconds(0), rate_limited).await, (DRAIN_BYTES, 6), "paced");
+        assert_eq!(run_drain(1 << 20, seconds(0), rate_limited).await, (MAX_DRAIN_BYTES, 6), "paced");
     }
 }

@@ -10,27 +10,27 @@ use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 
-use crate::net::connections::Activity;
+use crate::net::connections::ConnectionActivity;
 
 /// The body, and whom to tell.
-pub(super) struct Streamed {
+pub(super) struct StreamedBody {
     body: Body,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
 }
 
-impl Streamed {
-    pub(super) fn new(body: Body, activity: Arc<Activity>) -> Self {
-        Streamed { body, activity }
+impl StreamedBody {
+    pub(super) fn new(body: Body, activity: Arc<ConnectionActivity>) -> Self {
+        StreamedBody { body, activity }
     }
 }
 
-impl Drop for Streamed {
+impl Drop for StreamedBody {
     fn drop(&mut self) {
-        self.activity.answered();
+        self.activity.response_ready();
     }
 }
 
-impl hyper::body::Body for Streamed {
+impl hyper::body::Body for StreamedBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -7,42 +7,42 @@ use crate::state::Command;
 
 /// covers rows 14, 48, 104
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_opens_its_own_tenant_and_no_other() {
+async fn token_is_valid_only_for_its_own_tenant() {
     let client = Client::new().await;
-    let other = client.other().await;
+    let other = client.other_tenant().await;
     assert_eq!(client.put("a", "mine").await.status, 201);
-    assert_eq!(client.at("@me").get("a").await.body, "mine");
+    assert_eq!(client.at_tenant("@me").get("a").await.body, "mine");
 
-    let stranger = other.at("acme");
-    let wrong = stranger.get("a").await;
-    assert_eq!(wrong.refused(), (403, Code::TenantForbidden));
+    let cross_tenant = other.at_tenant("acme");
+    let wrong = cross_tenant.get("a").await;
+    assert_eq!(wrong.error(), (403, Code::TenantForbidden));
     for tenant in ["nobody", "%FF"] {
-        let same = other.at(tenant).get("a").await;
-        assert_eq!(same.refused(), wrong.refused(), "they look the same");
+        let same = other.at_tenant(tenant).get("a").await;
+        assert_eq!(same.error(), wrong.error(), "they look the same");
         assert_eq!(same.problem().detail, wrong.problem().detail, "they look the same");
     }
-    assert_eq!(stranger.put("a", "x").await.refused(), (403, Code::TenantForbidden));
+    assert_eq!(cross_tenant.put("a", "x").await.error(), (403, Code::TenantForbidden));
     assert_eq!(other.put("a", "theirs").await.status, 201);
     assert_eq!(client.get("a").await.body, "mine");
 
     let key = "/api/v1/tenants/acme/keys/a";
-    let none = client.send(Request::get(key).body(Body::empty()).unwrap()).await;
-    assert_eq!(none.refused(), (401, Code::TokenMissing));
-    assert_eq!(none.header("www-authenticate"), Some("Bearer realm=\"kvfleet\""));
+    let anonymous = client.send(Request::get(key).body(Body::empty()).unwrap()).await;
+    assert_eq!(anonymous.error(), (401, Code::TokenMissing));
+    assert_eq!(anonymous.header("www-authenticate"), Some("Bearer realm=\"kvfleet\""));
     let token = "nonsense".to_owned();
     let forged = Client { token, ..client }.get("a").await;
-    assert_eq!(forged.refused(), (401, Code::TokenInvalid));
+    assert_eq!(forged.error(), (401, Code::TokenInvalid));
     assert!(forged.header("www-authenticate").unwrap().contains("invalid_token"));
 }
 
 /// covers rows 14, 48
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn claims_must_fit_the_tenant_of_now() {
+async fn claims_must_match_the_current_tenant() {
     type Change = fn(&mut Claims);
     let client = Client::new().await;
-    let (let_in, invalid) = ((404, Code::KeyNotFound), (401, Code::TokenInvalid));
+    let (admitted, invalid) = ((404, Code::KeyNotFound), (401, Code::TokenInvalid));
     let cases: [(&str, Change, (u16, Code)); 8] = [
-        ("as they are", |_| (), let_in),
+        ("as they are", |_| (), admitted),
         ("another id", |claims| claims.tid += 1, invalid),
         ("another generation", |claims| claims.r#gen = 2, invalid),
         ("issued before these credentials", |claims| claims.iat -= 1, invalid),
@@ -55,28 +55,28 @@ async fn claims_must_fit_the_tenant_of_now() {
             (403, Code::ScopeMissing),
         ),
     ];
-    for (what, change, wanted) in cases {
-        assert_eq!(client.claiming(change).get("a").await.refused(), wanted, "{what}");
+    for (what, change, expected) in cases {
+        assert_eq!(client.with_claims(change).get("a").await.error(), expected, "{what}");
     }
-    let reader = client.claiming(|claims| claims.scope = "read".into());
-    assert_eq!(reader.put("a", "x").await.refused(), (403, Code::ScopeMissing));
-    assert_eq!(reader.ask("DELETE keys/a").await.refused(), (403, Code::ScopeMissing));
+    let reader = client.with_claims(|claims| claims.scope = "read".into());
+    assert_eq!(reader.put("a", "x").await.error(), (403, Code::ScopeMissing));
+    assert_eq!(reader.run("DELETE keys/a").await.error(), (403, Code::ScopeMissing));
 
-    let whoami = reader.ask("GET /api/v1/whoami").await.json();
+    let whoami = reader.run("GET /api/v1/whoami").await.json();
     assert_eq!(whoami["tenant"], "acme");
     assert_eq!(whoami["scope"], serde_json::json!(["read"]));
 
     // New credentials are in force at once, also for a token that is in the cache.
     client.member.tenant("acme", 2, TenantLimits::default()).await;
-    assert_eq!(client.get("a").await.refused(), invalid);
-    assert_eq!(client.claiming(|_| ()).get("a").await.refused(), let_in);
+    assert_eq!(client.get("a").await.error(), invalid);
+    assert_eq!(client.with_claims(|_| ()).get("a").await.error(), admitted);
 }
 
 /// A token may have one scope only: each call asks for the one of its verb, and for no other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_asks_for_the_scope_of_its_verb() {
+async fn every_route_requires_the_scope_of_its_method() {
     let client = Client::new().await;
-    let [reader, writer] = ["read", "write"].map(|scope| client.claiming(|claims| claims.scope = scope.into()));
+    let [reader, writer] = ["read", "write"].map(|scope| client.with_claims(|claims| claims.scope = scope.into()));
     for (request, scope) in [
         ("PUT keys/a", "write"),
         ("GET keys/a", "read"),
@@ -88,38 +88,38 @@ async fn every_call_asks_for_the_scope_of_its_verb() {
         ("DELETE keys/a", "write"),
     ] {
         let (with, without) = if scope == "read" { (&reader, &writer) } else { (&writer, &reader) };
-        let refused = without.ask(request).await;
+        let refused = without.run(request).await;
         assert_eq!(refused.status, 403, "{request}");
         if !request.starts_with("HEAD") {
             let problem = refused.problem();
             assert_eq!(problem.code, Code::ScopeMissing);
             assert!(problem.detail.contains(&format!("`{scope}`")), "{}", problem.detail);
         }
-        let served = with.ask(request).await;
+        let served = with.run(request).await;
         assert!(served.status.is_success(), "{request}: {}", served.status);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn access_follows_the_tenant() {
+async fn tenant_access_mode_is_enforced() {
     let client = Client::new().await;
     assert_eq!(client.put("a", "1").await.status, 201);
-    let set = async |access| {
+    let set_access = async |access| {
         let limits = TenantLimits {
             access,
             ..TenantLimits::default()
         };
         client.member.tenant("acme", 1, limits).await;
     };
-    set(Access::ReadOnly).await;
-    assert_eq!(client.put("a", "2").await.refused(), (403, Code::TenantReadOnly));
-    assert_eq!(client.ask("DELETE keys/a").await.refused(), (403, Code::TenantReadOnly));
+    set_access(Access::ReadOnly).await;
+    assert_eq!(client.put("a", "2").await.error(), (403, Code::TenantReadOnly));
+    assert_eq!(client.run("DELETE keys/a").await.error(), (403, Code::TenantReadOnly));
     assert_eq!(client.get("a").await.body, "1");
-    set(Access::Suspended).await;
+    set_access(Access::Suspended).await;
     for request in ["GET keys/a", "GET keys/a?consistency=any", "PUT keys/a", "GET usage"] {
-        assert_eq!(client.ask(request).await.refused(), (403, Code::TenantSuspended), "{request}");
+        assert_eq!(client.run(request).await.error(), (403, Code::TenantSuspended), "{request}");
     }
-    set(Access::ReadWrite).await;
+    set_access(Access::ReadWrite).await;
     assert_eq!(client.put("a", "2").await.status, 204);
 
     let release = Command::ReleaseTenant {
@@ -128,7 +128,7 @@ async fn access_follows_the_tenant() {
     };
     client.member.command(release).await;
     for request in ["GET keys/a", "PUT keys/a"] {
-        let refused = client.ask(request).await.refused();
+        let refused = client.run(request).await.error();
         assert_eq!(refused, (401, Code::TokenInvalid), "released: the data is kept, no one gets in");
     }
 }

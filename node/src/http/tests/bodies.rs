@@ -17,25 +17,31 @@ pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
 }
 
 fn zstd(plain: &[u8]) -> Vec<u8> {
-    let mut coded = Vec::with_capacity(plain.len() + 1_000);
-    zstd_safe::compress(&mut coded, plain, 1).unwrap();
-    coded
+    let mut encoded = Vec::with_capacity(plain.len() + 1_000);
+    zstd_safe::compress(&mut encoded, plain, 1).unwrap();
+    encoded
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_compressed_body_stands_for_what_was_compressed() {
-    let client = Client::levelled().await;
+async fn compressed_request_body_is_decoded() {
+    let client = Client::upgraded().await;
     let value = b"{\"total\": 9.90}".to_vec();
     let long = "0123456789".repeat(100_000).into_bytes();
-    for (coding, coded, long_coded) in [("gzip", gzip(&value), gzip(&long)), ("zstd", zstd(&value), zstd(&long))] {
+    for (coding, encoded, long_encoded) in [("gzip", gzip(&value), gzip(&long)), ("zstd", zstd(&value), zstd(&long))] {
         let headers = [("content-encoding", coding), ("content-type", "application/json")];
-        assert!(client.call("PUT", "keys/a", &headers, coded).await.status.is_success());
+        assert!(client.call("PUT", "keys/a", &headers, encoded).await.status.is_success());
         let get = client.get("a").await;
         assert_eq!((get.body.as_ref(), get.header("content-encoding")), (&value[..], None));
-        assert!(client.call("PUT", "keys/long", &headers[..1], long_coded).await.status.is_success());
+        assert!(
+            client
+                .call("PUT", "keys/long", &headers[..1], long_encoded)
+                .await
+                .status
+                .is_success()
+        );
         assert!(client.get("long").await.body == long);
         assert_eq!(
-            client.used().await.0,
+            client.usage().await.0,
             (1 + value.len() + 4 + long.len()) as u64,
             "charged as it was before"
         );
@@ -58,10 +64,10 @@ async fn a_compressed_body_stands_for_what_was_compressed() {
 async fn hostile_bodies_are_refused_and_change_nothing() {
     let client = Client::new().await;
     client.put("a", "1").await;
-    let before = client.used().await;
+    let before = client.usage().await;
     let zeros = vec![0; MEGABYTE];
-    let whole = gzip(b"a value");
-    let bomb = |coded: Vec<u8>| coded.repeat(900);
+    let valid = gzip(b"a value");
+    let bomb = |encoded: Vec<u8>| encoded.repeat(900);
     let endless = |first: &'static [u8], then: &'static [u8]| {
         let then = Bytes::from(then.repeat((64 << 10) / then.len()));
         let parts = futures::stream::iter([Bytes::from_static(first)]).chain(futures::stream::repeat(then));
@@ -69,13 +75,13 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
     };
     // A gzip head with the flag for a name, which then never ends; and one with empty blocks.
     let (named, bare) = (b"\x1f\x8b\x08\x08\0\0\0\0\0\xff", b"\x1f\x8b\x08\0\0\0\0\0\0\xff");
-    for (what, coding, body, wanted) in [
+    for (what, coding, body, expected) in [
         ("a bomb", "gzip", bomb(gzip(&zeros)).into(), (413, Code::ValueTooLarge)),
         ("a bomb", "zstd", bomb(zstd(&zeros)).into(), (413, Code::ValueTooLarge)),
         (
             "cut off",
             "gzip",
-            whole[..whole.len() - 1].to_vec().into(),
+            valid[..valid.len() - 1].to_vec().into(),
             (400, Code::InvalidBody),
         ),
         ("cut off", "zstd", zstd(b"a value")[..9].to_vec().into(), (400, Code::InvalidBody)),
@@ -90,19 +96,19 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
         (
             "more behind it",
             "gzip",
-            [&whole[..], b"more"].concat().into(),
+            [&valid[..], b"more"].concat().into(),
             (400, Code::InvalidBody),
         ),
         (
             "twice, says the head",
             "gzip, gzip",
-            gzip(&whole).into(),
+            gzip(&valid).into(),
             (415, Code::UnsupportedMediaType),
         ),
         (
             "twice, and the head says once",
             "gzip",
-            gzip(&whole).into(),
+            gzip(&valid).into(),
             (400, Code::InvalidBody),
         ),
         ("unknown", "br", "a value".into(), (415, Code::UnsupportedMediaType)),
@@ -134,16 +140,16 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
     ] {
         let headers = [("content-encoding", coding), ("content-type", "text/plain")];
         let refused = client.call("PUT", "keys/a", &headers, body).await;
-        assert_eq!(refused.refused(), wanted, "{what}, {coding}: {}", refused.problem().detail);
-        let unknown = wanted.0 == 415;
+        assert_eq!(refused.error(), expected, "{what}, {coding}: {}", refused.problem().detail);
+        let unknown = expected.0 == 415;
         assert_eq!(refused.header("accept-encoding"), unknown.then_some("gzip, zstd"), "{what}");
         assert_eq!(client.member.app.memory_held(), 0, "{what}");
     }
-    assert_eq!((client.used().await, client.get("a").await.body.as_ref()), (before, &b"1"[..]));
+    assert_eq!((client.usage().await, client.get("a").await.body.as_ref()), (before, &b"1"[..]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_is_compressed_for_who_accepts_it() {
+async fn response_is_compressed_if_accepted() {
     let client = Client::new().await;
     let text = "a line of text\n".repeat(10_000);
     let put = client
@@ -184,20 +190,20 @@ async fn an_answer_is_compressed_for_who_accepts_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_answers_with_the_record_if_that_is_preferred() {
-    let client = Client::levelled().await;
-    let whole = [("prefer", "return=representation"), ("content-type", "text/plain")];
+async fn write_returns_the_record_if_preferred() {
+    let client = Client::upgraded().await;
+    let prefer_record = [("prefer", "return=representation"), ("content-type", "text/plain")];
     for status in [201, 200] {
-        let put = client.call("PUT", "keys/a?ttl=1h", &whole, "1").await;
+        let put = client.call("PUT", "keys/a?ttl=1h", &prefer_record, "1").await;
         assert_eq!((put.status.as_u16(), put.json()["value"].as_str()), (status, Some("1")));
         assert_eq!(put.header("preference-applied"), Some("return=representation"));
         assert_eq!(put.json()["revision"], put.revision());
         assert!(put.header("location").is_some() && put.header("kv-expires").is_some());
     }
     let json = [("prefer", "return=representation"), ("content-type", "application/json")];
-    let made = client.call("POST", "keys", &json, r#"{"key":"b","value":{"n":1}}"#).await;
-    assert_eq!((made.status.as_u16(), &made.json()["value"]), (201, &json!({"n": 1})));
-    assert_eq!(made.header("location"), Some("/api/v1/tenants/acme/keys/b"));
+    let created = client.call("POST", "keys", &json, r#"{"key":"b","value":{"n":1}}"#).await;
+    assert_eq!((created.status.as_u16(), &created.json()["value"]), (201, &json!({"n": 1})));
+    assert_eq!(created.header("location"), Some("/api/v1/tenants/acme/keys/b"));
     let minimal = [("prefer", "return=minimal")];
     let patched = client.call("PATCH", "keys/a?ttl=0", &minimal, "").await;
     assert_eq!((patched.status.as_u16(), patched.body.len()), (204, 0));
@@ -207,8 +213,8 @@ async fn a_write_answers_with_the_record_if_that_is_preferred() {
     assert_eq!((plain.status.as_u16(), plain.header("preference-applied")), (204, None));
 
     // Who may write and not read gets no record back.
-    let writer = client.claiming(|claims| claims.scope = "write".to_owned());
-    let put = writer.call("PUT", "keys/a", &whole, "3").await;
+    let writer = client.with_claims(|claims| claims.scope = "write".to_owned());
+    let put = writer.call("PUT", "keys/a", &prefer_record, "3").await;
     assert_eq!(
         (put.status.as_u16(), put.body.len(), put.header("preference-applied")),
         (204, 0, None)

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::*;
 
 async fn cache(quota_keys: u64) -> Client {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let limits = TenantLimits {
         quota_keys,
         quota_storage: 10_000,
@@ -19,14 +19,14 @@ async fn cache(quota_keys: u64) -> Client {
 
 /// The keys that are there; a list is no use of them.
 async fn keys(client: &Client) -> String {
-    let page = client.ask("GET keys?keys_only=true").await.json();
+    let page = client.run("GET keys?keys_only=true").await.json();
     let items = page["items"].as_array().unwrap_or_else(|| panic!("{page}")).clone();
     items.iter().map(|item| item["key"].as_str().unwrap()).collect()
 }
 
 /// covers rows 60, 90
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_coldest_key_goes_and_one_that_was_read_stays() {
+async fn least_recently_used_key_is_evicted() {
     let client = cache(3).await;
     for key in ["a", "b", "c"] {
         assert_eq!(client.put(key, "1").await.status, 201);
@@ -34,28 +34,31 @@ async fn the_coldest_key_goes_and_one_that_was_read_stays() {
     assert_eq!(client.get("a").await.status, 200);
     let written = client.put("d", "1").await;
     assert_eq!(written.status, 201);
-    assert_eq!(client.get("b").await.refused(), (404, Code::KeyNotFound));
+    assert_eq!(client.get("b").await.error(), (404, Code::KeyNotFound));
     assert_eq!(keys(&client).await, "acd");
     // Read together with others, and written again.
-    let several = client.post("batch/get", json!({"keys": ["c", "x"]})).await;
-    assert_eq!(several.status, 200, "{:?}", several.body);
+    let multi_get = client.post("batch/get", json!({"keys": ["c", "x"]})).await;
+    assert_eq!(multi_get.status, 200, "{:?}", multi_get.body);
     assert_eq!(client.put("a", "2").await.status, 204);
     assert_eq!(client.put("e", "1").await.status, 201);
     assert_eq!(keys(&client).await, "ace");
-    assert_eq!(client.used().await.1, 3);
+    assert_eq!(client.usage().await.1, 3);
 
     let since = written.revision() - 2;
-    let feed = client.ask(&format!("GET changes?since={since}")).await.json();
-    let told: Vec<_> = feed["changes"].as_array().unwrap_or_else(|| panic!("{feed}")).iter().collect();
-    let evict = told.iter().position(|change| change["type"] == "evict").unwrap();
-    assert_eq!(told[evict]["key"], "b");
-    assert_eq!(told[evict]["revision"].as_u64(), Some(written.revision() - 1));
-    assert_eq!((&told[evict + 1]["type"], &told[evict + 1]["key"]), (&json!("put"), &json!("d")));
+    let feed = client.run(&format!("GET changes?since={since}")).await.json();
+    let changes: Vec<_> = feed["changes"].as_array().unwrap_or_else(|| panic!("{feed}")).iter().collect();
+    let evict = changes.iter().position(|change| change["type"] == "evict").unwrap();
+    assert_eq!(changes[evict]["key"], "b");
+    assert_eq!(changes[evict]["revision"].as_u64(), Some(written.revision() - 1));
+    assert_eq!(
+        (&changes[evict + 1]["type"], &changes[evict + 1]["key"]),
+        (&json!("put"), &json!("d"))
+    );
 }
 
 /// covers rows 10, 60, 88
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_refused_has_evicted_nothing() {
+async fn refused_write_evicts_nothing() {
     let client = cache(3).await;
     for key in ["a", "b", "c"] {
         assert_eq!(client.put(key, "1").await.status, 201);
@@ -68,24 +71,24 @@ async fn what_is_refused_has_evicted_nothing() {
     let refused = atomic(json!([put("d"), put("e"), put("f"), put("g")])).await;
     assert_eq!(refused.status, 403, "four do not fit: {:?}", refused.body);
     let large = client.call("PUT", "keys/d", &[], vec![b'x'; 10_001]).await;
-    assert_eq!(large.limited(), (403, Code::StorageQuotaExceeded, Some(10_000)));
+    assert_eq!(large.limit_error(), (403, Code::StorageQuotaExceeded, Some(10_000)));
     assert_eq!(keys(&client).await, "abc");
 
-    let done = atomic(json!([put("d"), put("e")])).await;
-    assert_eq!(done.status, 200, "{:?}", done.body);
+    let applied = atomic(json!([put("d"), put("e")])).await;
+    assert_eq!(applied.status, 200, "{:?}", applied.body);
     assert_eq!(
         keys(&client).await,
         "cde",
         "the two coldest went, as if nothing had been refused before"
     );
-    let done = client.post("batch", json!({"ops": [put("f"), put("g")]})).await;
-    assert_eq!(done.status, 200, "{:?}", done.body);
+    let applied = client.post("batch", json!({"ops": [put("f"), put("g")]})).await;
+    assert_eq!(applied.status, 200, "{:?}", applied.body);
     assert_eq!(keys(&client).await, "efg");
 }
 
 /// Bytes, and many writers at once: none is refused, and the quota holds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_cache_takes_what_many_write_at_once() {
+async fn full_cache_accepts_concurrent_writes() {
     let client = cache(1_000).await;
     let put = |number: usize| {
         let client = client.clone();
@@ -95,5 +98,5 @@ async fn a_full_cache_takes_what_many_write_at_once() {
         let statuses = futures::future::join_all((0..30).map(|number| put(30 * round + number))).await;
         assert!(statuses.iter().all(|status| *status == 201), "{statuses:?}");
     }
-    assert_eq!(client.used().await, (10_000, 20));
+    assert_eq!(client.usage().await, (10_000, 20));
 }

@@ -5,7 +5,7 @@ use super::*;
 const DATE: &str = "Sat, 01 Jan 2000 00:00:00 GMT";
 
 /// Sends a request in whose headers `#` stands for the current revision of the record `a`.
-async fn conditional(client: &Client, request: &str, headers: &[(&str, &str)], body: &'static str) -> Answer {
+async fn conditional(client: &Client, request: &str, headers: &[(&str, &str)], body: &'static str) -> TestResponse {
     let current = client.get("a").await.header("etag").unwrap_or("1").replace('"', "");
     let values: Vec<_> = headers.iter().map(|(_, value)| value.replace('#', &current)).collect();
     let headers: Vec<_> = headers.iter().zip(&values).map(|((name, _), value)| (*name, &**value)).collect();
@@ -14,8 +14,8 @@ async fn conditional(client: &Client, request: &str, headers: &[(&str, &str)], b
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_put_takes_lists_of_entity_tags() {
-    let client = Client::levelled().await;
+async fn put_accepts_lists_of_entity_tags() {
+    let client = Client::upgraded().await;
     for _ in 0..3 {
         client.put("a", "old").await;
     }
@@ -43,19 +43,19 @@ async fn a_put_takes_lists_of_entity_tags() {
         );
         assert_eq!(client.get("a").await.revision() > before, *status == 204, "{headers:?}");
     }
-    let writer = client.claiming(|claims| claims.scope = "write".to_owned());
+    let writer = client.with_claims(|claims| claims.scope = "write".to_owned());
     let list = r#""1", "2""#;
     assert_eq!(writer.call("PUT", "keys/b", &[("if-match", list)], "").await.status, 412);
     assert_eq!(writer.call("PUT", "keys/b", &[("if-none-match", list)], "").await.status, 201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_write_of_one_record_takes_a_list_in_if_match() {
-    let client = Client::levelled().await;
+async fn every_single_record_write_accepts_a_list_in_if_match() {
+    let client = Client::upgraded().await;
     client.post("counters/a", serde_json::json!({"add": 1})).await;
     for (request, body) in [("POST counters/a", r#"{"add":1}"#), ("PATCH keys/a", "7"), ("DELETE keys/a", "")] {
         let other = conditional(&client, request, &[("if-match", r#""999998", "999999""#)], body).await;
-        assert_eq!(other.refused(), (412, Code::PreconditionFailed), "{request}");
+        assert_eq!(other.error(), (412, Code::PreconditionFailed), "{request}");
         let listed = conditional(&client, request, &[("if-match", r##""999999", "#""##)], body).await;
         assert!(listed.status.is_success(), "{request}: {:?}", listed.body);
     }
@@ -63,11 +63,11 @@ async fn every_write_of_one_record_takes_a_list_in_if_match() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_concurrent_writes_with_the_same_list_wins() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let list = format!("\"999999\", \"{}\"", client.put("a", "old").await.revision());
     let headers = [("if-match", list.as_str())];
-    let answers = futures::future::join_all((0..10).map(|_| client.call("PUT", "keys/a", &headers, "new"))).await;
-    assert_eq!(answers.iter().filter(|answer| answer.status == 204).count(), 1);
+    let responses = futures::future::join_all((0..10).map(|_| client.call("PUT", "keys/a", &headers, "new"))).await;
+    assert_eq!(responses.iter().filter(|response| response.status == 204).count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -98,8 +98,8 @@ async fn reads_combine_header_lines_and_ignore_date_conditions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_weak_tag_in_if_match_fails_and_names_the_remedy() {
-    let client = Client::levelled().await;
+async fn weak_tag_in_if_match_fails_and_names_the_remedy() {
+    let client = Client::upgraded().await;
     let revision = client.put("a", "1").await.revision();
     for request in ["GET keys/a", "PUT keys/a", "PATCH keys/a", "DELETE keys/a", "PUT keys/absent"] {
         let problem = conditional(&client, request, &[("if-match", r##"W/"#""##)], "").await.problem();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn open(client: &Client, path: &str) -> Answer {
+async fn fetch(client: &Client, path: &str) -> TestResponse {
     client
         .send(Request::get(format!("/api/v1/{path}")).body(Body::empty()).unwrap())
         .await
@@ -15,13 +15,13 @@ async fn extracted_swagger_files_are_complete_and_licensed() {
         ("swagger-ui-bundle.js", "SwaggerUIBundle"),
         ("swagger-ui.css", ".swagger-ui .opblock"),
     ] {
-        let file = open(&client, &format!("docs/swagger/{name}")).await;
+        let file = fetch(&client, &format!("docs/swagger/{name}")).await;
         let text = std::io::read_to_string(flate2::read::GzDecoder::new(&file.body[..])).unwrap();
         assert!(text.contains(expected), "{name}");
         assert!(!text.lines().last().unwrap().contains("# sourceMappingURL="), "{name}");
     }
     for name in ["LICENSE.txt", "swagger-ui-bundle.js.LICENSE.txt"] {
-        let file = open(&client, &format!("docs/swagger/{name}")).await;
+        let file = fetch(&client, &format!("docs/swagger/{name}")).await;
         let text = String::from_utf8_lossy(&file.body);
         assert!(text.contains("SmartBear") && text.contains("Apache License"), "{name}");
     }
@@ -29,19 +29,23 @@ async fn extracted_swagger_files_are_complete_and_licensed() {
 
 /// covers row 42
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_browser_finds_the_calls_and_all_that_the_page_loads() {
+async fn swagger_page_and_its_assets_are_served() {
     let client = Client::new().await;
     // Relative places, so that they hold behind a proxy with a path of its own.
-    for (path, place) in [
+    for (path, location) in [
         ("docs", "docs/swagger/index.html"),
         ("docs/", "swagger/index.html"),
         ("docs/swagger", "swagger/index.html"),
         ("docs/swagger/", "index.html"),
     ] {
-        let answer = open(&client, path).await;
-        assert_eq!((answer.status.as_u16(), answer.header("location")), (307, Some(place)), "{path}");
+        let response = fetch(&client, path).await;
+        assert_eq!(
+            (response.status.as_u16(), response.header("location")),
+            (307, Some(location)),
+            "{path}"
+        );
     }
-    let page = open(&client, "docs/swagger/index.html").await;
+    let page = fetch(&client, "docs/swagger/index.html").await;
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
     let policy = page.header("content-security-policy").unwrap();
     assert!(policy.starts_with("default-src 'none'; script-src 'self'; "), "{policy}");
@@ -56,7 +60,7 @@ async fn a_browser_finds_the_calls_and_all_that_the_page_loads() {
     });
     let mut loaded = 0;
     for link in links {
-        let file = open(&client, &format!("docs/swagger/{link}")).await;
+        let file = fetch(&client, &format!("docs/swagger/{link}")).await;
         assert_eq!(file.status, 200, "{link}");
         assert_eq!(file.header("x-content-type-options"), Some("nosniff"));
         let compressed = file.body.starts_with(&[0x1f, 0x8b]);
@@ -64,19 +68,19 @@ async fn a_browser_finds_the_calls_and_all_that_the_page_loads() {
         loaded += 1;
     }
     assert_eq!(loaded, 3);
-    let start = open(&client, "docs/swagger/start.js").await;
+    let start = fetch(&client, "docs/swagger/start.js").await;
     assert!(String::from_utf8_lossy(&start.body).contains("\"../../openapi.json\""));
-    assert_eq!(open(&client, "openapi.json").await.json()["openapi"], "3.1.0");
+    assert_eq!(fetch(&client, "openapi.json").await.json()["openapi"], "3.1.0");
     for path in [
         "docs/swagger/../start.js",
         "docs/swagger/swagger-ui.css.gz",
         "docs/none",
         "docsswagger",
     ] {
-        assert_eq!(open(&client, path).await.refused(), (404, Code::RouteNotFound), "{path}");
+        assert_eq!(fetch(&client, path).await.error(), (404, Code::RouteNotFound), "{path}");
     }
     assert_eq!(
-        client.ask("POST /api/v1/docs/swagger/index.html").await.refused(),
+        client.run("POST /api/v1/docs/swagger/index.html").await.error(),
         (405, Code::MethodNotAllowed)
     );
 }

@@ -12,12 +12,12 @@ const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
 /// The text as Windows tools save it.
 fn encodings(text: &str) -> [Vec<u8>; 5] {
-    let marked = format!("\u{feff}{text}");
+    let with_bom = format!("\u{feff}{text}");
     let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
     [
-        marked.clone().into_bytes(),
-        utf16(&marked, u16::to_le_bytes),
-        utf16(&marked, u16::to_be_bytes),
+        with_bom.clone().into_bytes(),
+        utf16(&with_bom, u16::to_le_bytes),
+        utf16(&with_bom, u16::to_be_bytes),
         utf16(text, u16::to_le_bytes),
         utf16(text, u16::to_be_bytes),
     ]
@@ -25,9 +25,9 @@ fn encodings(text: &str) -> [Vec<u8>; 5] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_bodies_may_have_a_bom_or_be_utf16() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let put = r#"[{"op":"put","key":"doc","value":{"a":"ü😀"}}]"#;
-    let (merge, steps) = ("application/merge-patch+json", "application/json-patch+json");
+    let (merge, json_patch) = ("application/merge-patch+json", "application/json-patch+json");
     for encoding in 0..5 {
         for (method, path, media, body) in [
             ("POST", "txn", JSON, format!(r#"{{"then":{put}}}"#).as_str()),
@@ -39,11 +39,11 @@ async fn json_bodies_may_have_a_bom_or_be_utf16() {
             ("PATCH", "keys/value", JSON, r#"{"a":"ö"}"#),
             ("POST", "lists/l", JSON, r#"{"op":"push","values":["ü"]}"#),
             ("PATCH", "keys/doc", merge, r#"{"b":"ß"}"#),
-            ("PATCH", "keys/doc", steps, r#"[{"op":"add","path":"/c","value":1}]"#),
+            ("PATCH", "keys/doc", json_patch, r#"[{"op":"add","path":"/c","value":1}]"#),
         ] {
             let body = encodings(body)[encoding].clone();
-            let answer = client.call(method, path, &[("content-type", media)], body).await;
-            assert!(answer.status.is_success(), "{path}, encoding {encoding}: {:?}", answer.body);
+            let response = client.call(method, path, &[("content-type", media)], body).await;
+            assert!(response.status.is_success(), "{path}, encoding {encoding}: {:?}", response.body);
         }
         assert_eq!(client.get("doc").await.json(), json!({"a": "ü😀", "b": "ß", "c": 1}));
     }
@@ -54,8 +54,8 @@ async fn json_bodies_may_have_a_bom_or_be_utf16() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_import_is_decoded_wherever_its_chunks_are_split() {
-    let client = Client::levelled().await;
+async fn import_is_decoded_across_any_chunk_boundary() {
+    let client = Client::upgraded().await;
     // U+010A has a line feed byte in UTF-16. The second mark is that of an appended file.
     let file = "{\"key\":\"a\",\"value\":\"\u{10a}😀\u{feff}\"}\r\n\u{feff}{\"key\":\"b\",\"value\":1}\r\n";
     for body in encodings(file) {
@@ -71,9 +71,9 @@ async fn an_import_is_decoded_wherever_its_chunks_are_split() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_encodings_are_named() {
-    let client = Client::levelled().await;
-    let utf32 = "\u{feff}{}".chars().flat_map(|one| u32::from(one).to_le_bytes()).collect();
-    for (body, named) in [
+    let client = Client::upgraded().await;
+    let utf32 = "\u{feff}{}".chars().flat_map(|c| u32::from(c).to_le_bytes()).collect();
+    for (body, hint) in [
         (b"{\"key\":\"caf\xe9\",\"value\":1}".to_vec(), "Windows-1252"),
         (utf32, "UTF-32"),
         (b"\xff\xfe{\0}\0\n".to_vec(), "UTF-16"),
@@ -83,7 +83,7 @@ async fn other_encodings_are_named() {
     ] {
         for path in ["import", "keys"] {
             let problem = client.call("POST", path, &[], body.clone()).await.problem();
-            assert!(problem.status == 400 && problem.detail.contains(named), "{path}: {problem:?}");
+            assert!(problem.status == 400 && problem.detail.contains(hint), "{path}: {problem:?}");
         }
     }
 }
@@ -91,7 +91,7 @@ async fn other_encodings_are_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn common_syntax_errors_are_named() {
     let client = Client::new().await;
-    for (body, named) in [
+    for (body, hint) in [
         ("", "empty"),
         ("{\n\"key\":\"a\",\n\"value\": NaN}", "NaN"),
         (r#"{"key":"a","value":[-Infinity]}"#, "Infinity"),
@@ -100,14 +100,14 @@ async fn common_syntax_errors_are_named() {
         ("{'key':'a'}", "double quotes"),
     ] {
         let problem = client.call("POST", "keys", &[], body).await.problem();
-        assert!(problem.status == 400 && problem.detail.contains(named), "{body}: {problem:?}");
+        assert!(problem.status == 400 && problem.detail.contains(hint), "{body}: {problem:?}");
     }
 }
 
 /// `serde_json::Value` is the strict parser here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_json_value_that_strict_parsers_reject_comes_as_base64() {
-    let client = Client::levelled().await;
+async fn json_that_strict_parsers_reject_is_returned_as_base64() {
+    let client = Client::upgraded().await;
     let (deep, long) = ("[".repeat(128) + &"]".repeat(128), "9".repeat(400));
     let rejected = [
         r#""\ud800""#,
@@ -124,9 +124,9 @@ async fn a_json_value_that_strict_parsers_reject_comes_as_base64() {
         let changes = format!("GET changes?since={}", put.revision() - 1);
         let envelope = [("accept", "application/vnd.kv.item+json")];
         for item in [
-            &client.ask("GET keys").await.json()["items"][0],
-            &client.ask("GET keys?key=k&key=none").await.json()["items"][0],
-            &client.ask(&changes).await.json()["changes"][0]["item"],
+            &client.run("GET keys").await.json()["items"][0],
+            &client.run("GET keys?key=k&key=none").await.json()["items"][0],
+            &client.run(&changes).await.json()["changes"][0]["item"],
             &client.call("GET", "keys/k", &envelope, "").await.json(),
         ] {
             let base64 = rejected.contains(value).then(|| STANDARD.encode(value));

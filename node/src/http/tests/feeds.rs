@@ -9,18 +9,18 @@ use serde_json::json;
 use super::*;
 
 /// The parts of a stream, as they come.
-struct Stream {
+struct FeedStream {
     body: Body,
     text: String,
 }
 
-impl Stream {
+impl FeedStream {
     async fn open(client: &Client, path: &str, accept: &str) -> Self {
         let request = client.request("GET", path, &[("accept", accept)], "");
-        let response = Arc::clone(&client.port).answer(request).await;
+        let response = Arc::clone(&client.port).handle(request).await;
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], accept);
-        Stream {
+        FeedStream {
             body: response.into_body(),
             text: String::new(),
         }
@@ -37,7 +37,7 @@ impl Stream {
                 }
                 continue;
             }
-            let part = tokio::time::timeout(LIMIT, self.body.frame()).await.unwrap()?;
+            let part = tokio::time::timeout(TEST_TIMEOUT, self.body.frame()).await.unwrap()?;
             self.text += std::str::from_utf8(&part.unwrap().into_data().unwrap()).unwrap();
         }
     }
@@ -48,35 +48,35 @@ impl Stream {
 }
 
 /// Type, key and revision of each change of an answer.
-fn told(answer: &Answer) -> Vec<(String, String, u64)> {
+fn events_of(response: &TestResponse) -> Vec<(String, String, u64)> {
     let text = |change: &Value, name: &str| change[name].as_str().unwrap().to_owned();
-    let changes = answer.json()["changes"].as_array().unwrap().clone();
-    let told = changes
+    let changes = response.json()["changes"].as_array().unwrap().clone();
+    let events = changes
         .iter()
         .map(|change| (text(change, "type"), text(change, "key"), change["revision"].as_u64().unwrap()));
-    told.collect()
+    events.collect()
 }
 
 /// covers row 101
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_change_comes_once_and_in_order() {
+async fn every_change_is_delivered_once_in_order() {
     let client = Client::new().await;
-    let begin = client.ask("GET changes?timeout=0s").await.json()["revision"].as_u64().unwrap();
+    let begin = client.run("GET changes?timeout=0s").await.json()["revision"].as_u64().unwrap();
     let text = [("content-type", "text/plain"), ("kv-meta-by", "me")];
     let first = client.call("PUT", "keys/a", &text, "1").await.revision();
     let second = client.call("PUT", "keys/a", &text, "2").await.revision();
     let third = client.put("b/c", "x").await.revision();
     client.call("DELETE", "keys/a", &[], "").await;
     client.call("DELETE", "keys/a", &[], "").await;
-    let all = client.ask(&format!("GET changes?since={begin}")).await;
-    let named = |kind: &str, key: &str, revision| (kind.to_owned(), key.to_owned(), revision);
+    let all = client.run(&format!("GET changes?since={begin}")).await;
+    let event = |kind: &str, key: &str, revision| (kind.to_owned(), key.to_owned(), revision);
     assert_eq!(
-        told(&all),
+        events_of(&all),
         [
-            named("put", "a", first),
-            named("put", "a", second),
-            named("put", "b/c", third),
-            named("delete", "a", third + 1)
+            event("put", "a", first),
+            event("put", "a", second),
+            event("put", "b/c", third),
+            event("delete", "a", third + 1)
         ]
     );
     assert_eq!(all.json()["revision"], third + 1);
@@ -89,76 +89,82 @@ async fn every_change_comes_once_and_in_order() {
     );
     assert_eq!(all.json()["changes"][3].get("item"), None);
 
-    let rest = client.ask(&format!("GET changes?since={first}&limit=1")).await;
+    let rest = client.run(&format!("GET changes?since={first}&limit=1")).await;
     assert_eq!(
-        (told(&rest), rest.json()["revision"].as_u64()),
-        (vec![named("put", "a", second)], Some(second))
+        (events_of(&rest), rest.json()["revision"].as_u64()),
+        (vec![event("put", "a", second)], Some(second))
     );
-    let part = client.ask(&format!("GET changes?since={begin}&prefix=b/")).await;
-    assert_eq!(told(&part), [named("put", "b/c", third)]);
-    let moment = all.json()["changes"][2]["time"].as_str().unwrap().to_owned();
-    let later = told(&client.ask(&format!("GET changes?since_time={moment}")).await);
+    let part = client.run(&format!("GET changes?since={begin}&prefix=b/")).await;
+    assert_eq!(events_of(&part), [event("put", "b/c", third)]);
+    let time = all.json()["changes"][2]["time"].as_str().unwrap().to_owned();
+    let later = events_of(&client.run(&format!("GET changes?since_time={time}")).await);
     assert!(
-        later.ends_with(&[named("put", "b/c", third), named("delete", "a", third + 1)]),
+        later.ends_with(&[event("put", "b/c", third), event("delete", "a", third + 1)]),
         "{later:?}"
     );
-    let small = client.ask(&format!("GET changes?since={begin}&max_bytes=1")).await;
-    assert_eq!(told(&small).len(), 1, "the first comes whatever its size");
+    let small = client.run(&format!("GET changes?since={begin}&max_bytes=1")).await;
+    assert_eq!(events_of(&small).len(), 1, "the first comes whatever its size");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_waits_for_a_change_of_its_own_tenant() {
+async fn long_poll_waits_for_a_matching_change() {
     let client = Client::new().await;
-    let other = client.other().await;
-    let now = client.ask("GET changes?timeout=0s").await.json()["revision"].as_u64().unwrap();
+    let other = client.other_tenant().await;
+    let now = client.run("GET changes?timeout=0s").await.json()["revision"].as_u64().unwrap();
     let waiting = {
         let client = client.clone();
-        tokio::spawn(async move { client.ask(&format!("GET changes?since={now}&prefix=a")).await })
+        tokio::spawn(async move { client.run(&format!("GET changes?since={now}&prefix=a")).await })
     };
-    while client.member.feeds.figures().followers == 0 {
+    while client.member.feeds.stats().subscribers == 0 {
         tokio::task::yield_now().await;
     }
     other.put("a", "not for you").await;
     client.put("b", "1").await;
     let put = client.put("a", "1").await;
-    let answer = tokio::time::timeout(Duration::from_secs(5), waiting).await.unwrap().unwrap();
-    assert_eq!(told(&answer), [("put".to_owned(), "a".to_owned(), put.revision())]);
+    let response = tokio::time::timeout(Duration::from_secs(5), waiting).await.unwrap().unwrap();
+    assert_eq!(events_of(&response), [("put".to_owned(), "a".to_owned(), put.revision())]);
     // Without a change it says from where to go on.
-    let none = client.ask(&format!("GET changes?since={now}&prefix=none&timeout=20ms")).await;
-    assert_eq!((told(&none).len(), none.json()["revision"].as_u64()), (0, Some(put.revision())));
-    let theirs = other.ask("GET changes?since=0&timeout=0s").await;
-    assert_eq!(theirs.json()["changes"].as_array().unwrap().len(), 1);
-    assert_eq!(client.at("other").ask("GET changes").await.refused(), (403, Code::TenantForbidden));
+    let none = client.run(&format!("GET changes?since={now}&prefix=none&timeout=20ms")).await;
+    assert_eq!(
+        (events_of(&none).len(), none.json()["revision"].as_u64()),
+        (0, Some(put.revision()))
+    );
+    let other_feed = other.run("GET changes?since=0&timeout=0s").await;
+    assert_eq!(other_feed.json()["changes"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        client.at_tenant("other").run("GET changes").await.error(),
+        (403, Code::TenantForbidden)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_value_that_a_change_has_left_alone_comes_with_it() {
-    let client = Client::levelled().await;
+async fn event_includes_a_value_that_the_update_kept() {
+    let client = Client::upgraded().await;
     let large = "v".repeat(5_000);
     let put = client
         .call("PUT", "keys/a", &[("content-type", "text/plain")], large.clone())
         .await
         .revision();
     client.call("PATCH", "keys/a?ttl=1h", &[], "").await;
-    let all = client.ask(&format!("GET changes?since={}", put - 1)).await.json();
+    let all = client.run(&format!("GET changes?since={}", put - 1)).await.json();
     assert_eq!(
         (&all["changes"][0]["item"]["value"], &all["changes"][1]["item"]["value"]),
         (&json!(large), &json!(large))
     );
     assert_eq!(all["changes"][1]["item"]["ttl_seconds"], 3_600);
     client.put("a", "small").await;
-    let all = client.ask(&format!("GET changes?since={}", put - 1)).await.json();
+    let all = client.run(&format!("GET changes?since={}", put - 1)).await.json();
     assert_eq!(all["changes"][0]["item"]["value"], json!(large));
     assert_eq!(all["changes"][1]["item"].get("value"), None, "it is what the put before has");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_that_is_not_kept_is_gone() {
+async fn compacted_start_revision_returns_410() {
     let client = Client::new().await;
     let directory = tempfile::tempdir().unwrap();
     let (mut history, feeds) = crate::changefeed::open(
         directory.path().to_owned(),
-        crate::changefeed::Bounds {
+        crate::changefeed::HistoryLimits {
             bytes: 1 << 20,
             retention: None,
         },
@@ -168,11 +174,11 @@ async fn a_start_that_is_not_kept_is_gone() {
     );
     // As after a copy of the whole state.
     let revision = client.put("a", "1").await.revision();
-    crate::state::Keeper::begin(&mut history, revision, 0);
-    let port = Port {
-        app: client.member.app.clone().fed_by(feeds),
+    crate::state::ChangeSink::reset(&mut history, revision, 0);
+    let port = DataPort {
+        app: client.member.app.clone().with_feeds(feeds),
         auth: client.member.auth.clone(),
-        requests: Requests::default(),
+        metrics: RequestMetrics::default(),
         name: client.port.name.clone(),
         spans: None,
         relay: Arc::clone(&client.port.relay),
@@ -182,61 +188,61 @@ async fn a_start_that_is_not_kept_is_gone() {
         ..client
     };
     for path in ["changes?since=1", "changes?since_time=0"] {
-        let gone = client.ask(&format!("GET {path}")).await;
-        assert_eq!(gone.refused(), (410, Code::RevisionCompacted), "{path}");
-        assert_eq!(gone.problem().oldest_revision, Some(revision));
+        let compacted = client.run(&format!("GET {path}")).await;
+        assert_eq!(compacted.error(), (410, Code::RevisionCompacted), "{path}");
+        assert_eq!(compacted.problem().oldest_revision, Some(revision));
     }
     for (path, headers) in [
         ("changes?since=1", &[("accept", "application/x-ndjson")][..]),
         ("changes?since=1", &[("accept", "text/event-stream")]),
         ("changes?initial=true", &[("accept", "text/event-stream"), ("last-event-id", "1")]),
     ] {
-        let gone = client.call("GET", path, headers, "").await;
-        assert_eq!(gone.status, 410, "{headers:?}: {:?}", gone.body);
-        assert_eq!(gone.problem().oldest_revision, Some(revision));
+        let compacted = client.call("GET", path, headers, "").await;
+        assert_eq!(compacted.status, 410, "{headers:?}: {:?}", compacted.body);
+        assert_eq!(compacted.problem().oldest_revision, Some(revision));
     }
-    let kept = client.ask(&format!("GET changes?since={revision}&timeout=0s")).await;
-    assert_eq!(kept.json(), json!({"changes": [], "revision": revision}));
+    let retained = client.run(&format!("GET changes?since={revision}&timeout=0s")).await;
+    assert_eq!(retained.json(), json!({"changes": [], "revision": revision}));
     let ahead = client.call("GET", "changes?since=999999", &[("kv-timeout", "50ms")], "").await;
-    assert_eq!(ahead.refused(), (503, Code::TooStale));
+    assert_eq!(ahead.error(), (503, Code::TooStale));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_has_as_many_feeds_as_its_limit_says() {
-    let client = Client::levelled().await;
+async fn feeds_per_tenant_are_limited() {
+    let client = Client::upgraded().await;
     let limits = TenantLimits {
         max_feeds: 2,
         ..TenantLimits::default()
     };
     client.member.tenant("acme", 1, limits).await;
-    let first = Stream::open(&client, "changes", "application/x-ndjson").await;
-    let _second = Stream::open(&client, "changes", "text/event-stream").await;
-    let refused = client.ask("GET changes").await;
-    assert_eq!(refused.limited(), (429, Code::TooManyFeeds, Some(2)));
+    let first = FeedStream::open(&client, "changes", "application/x-ndjson").await;
+    let _second = FeedStream::open(&client, "changes", "text/event-stream").await;
+    let refused = client.run("GET changes").await;
+    assert_eq!(refused.limit_error(), (429, Code::TooManyFeeds, Some(2)));
     assert!(refused.header("retry-after").is_some());
     drop(first);
-    assert_eq!(client.ask("GET changes?timeout=0s").await.status, 200);
+    assert_eq!(client.run("GET changes?timeout=0s").await.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn usage_tells_how_much_history_there_is() {
+async fn usage_reports_the_history_size() {
     let client = Client::new().await;
-    let other = client.other().await;
-    let used = async |client: &Client| client.ask("GET usage").await.json();
-    assert_eq!(used(&client).await["history"], json!({"used": 0}));
+    let other = client.other_tenant().await;
+    let usage = async |client: &Client| client.run("GET usage").await.json();
+    assert_eq!(usage(&client).await["history"], json!({"used": 0}));
     for written in 1..20 {
         client.put("a", "1").await;
-        let first = used(&client).await;
+        let first = usage(&client).await;
         assert!(first["history"]["used"].as_u64() >= Some(written * 50), "{first}");
-        assert_eq!(used(&client).await, first, "nothing was written between them");
+        assert_eq!(usage(&client).await, first, "nothing was written between them");
     }
-    assert_eq!(used(&other).await["history"], json!({"used": 0}));
+    assert_eq!(usage(&other).await["history"], json!({"used": 0}));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_browser_goes_on_where_it_was() {
+async fn event_stream_resumes_from_last_event_id() {
     let client = Client::new().await;
-    let mut stream = Stream::open(&client, "changes", "text/event-stream").await;
+    let mut stream = FeedStream::open(&client, "changes", "text/event-stream").await;
     let begin = stream.line().await.unwrap();
     assert!(begin.starts_with("id: "), "{begin}");
     assert!(stream.line().await.unwrap().contains("\"bookmark\""));
@@ -252,10 +258,10 @@ async fn a_browser_goes_on_where_it_was() {
     assert!(data.contains("1.0"), "as it was sent: {data}");
     drop(stream);
     let second = client.put("a", "2").await.revision();
-    let again = [("accept", "text/event-stream"), ("last-event-id", &*first.to_string())];
-    let request = client.request("GET", "changes?initial=true", &again, "");
-    let mut stream = Stream {
-        body: Arc::clone(&client.port).answer(request).await.into_body(),
+    let resume = [("accept", "text/event-stream"), ("last-event-id", &*first.to_string())];
+    let request = client.request("GET", "changes?initial=true", &resume, "");
+    let mut stream = FeedStream {
+        body: Arc::clone(&client.port).handle(request).await.into_body(),
         text: String::new(),
     };
     assert_eq!(stream.line().await.unwrap(), format!("id: {first}"), "a bookmark");
@@ -264,13 +270,13 @@ async fn a_browser_goes_on_where_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_can_begin_with_the_records_as_they_are() {
+async fn stream_can_start_with_the_current_records() {
     let client = Client::new().await;
     for key in ["a", "b", "c"] {
         client.put(key, "1").await;
     }
     client.call("DELETE", "keys/b", &[], "").await;
-    let mut stream = Stream::open(&client, "changes?initial=true", "application/x-ndjson").await;
+    let mut stream = FeedStream::open(&client, "changes?initial=true", "application/x-ndjson").await;
     for key in ["a", "c"] {
         let record = stream.json().await;
         assert_eq!(
@@ -294,17 +300,17 @@ async fn a_stream_can_begin_with_the_records_as_they_are() {
         ("changes?start=a", &[][..], "start"),
     ] {
         let refused = client.call("GET", path, headers, "").await;
-        assert_eq!(refused.refused(), (400, Code::InvalidParameter), "{path}");
+        assert_eq!(refused.error(), (400, Code::InvalidParameter), "{path}");
         assert_eq!(refused.problem().pointer.as_deref(), Some(pointer));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_feed_ends_with_its_access_and_with_its_member() {
+async fn feed_ends_on_suspension_and_on_drain() {
     let client = Client::new().await;
-    let other = client.other().await;
-    let mut suspended = Stream::open(&client, "changes", "application/x-ndjson").await;
-    let mut drained = Stream::open(&other, "changes", "application/x-ndjson").await;
+    let other = client.other_tenant().await;
+    let mut suspended = FeedStream::open(&client, "changes", "application/x-ndjson").await;
+    let mut drained = FeedStream::open(&other, "changes", "application/x-ndjson").await;
     assert_eq!(suspended.json().await["type"], "bookmark");
     assert_eq!(drained.json().await["type"], "bookmark");
     let put = client.put("a", "1").await.revision();
@@ -322,19 +328,19 @@ async fn a_feed_ends_with_its_access_and_with_its_member() {
     let end = drained.json().await;
     assert_eq!((&end["type"], &end["problem"]["code"]), (&json!("end"), &json!("draining")));
     assert_eq!(drained.line().await, None);
-    assert_eq!(other.ask("GET changes").await.refused(), (503, Code::Draining));
+    assert_eq!(other.run("GET changes").await.error(), (503, Code::Draining));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_that_ends_among_the_initial_records_offers_no_resume_point() {
+async fn interrupted_initial_records_offer_no_resume_point() {
     let client = Client::new().await;
     for key in ["a", "b", "c"] {
         // Each record fills one piece of the stream.
         client.call("PUT", &format!("keys/{key}"), &[], "v".repeat(60_000)).await;
     }
-    let mut events = Stream::open(&client, "changes?initial=true", "text/event-stream").await;
-    let mut lines = Stream::open(&client, "changes?initial=true", "application/x-ndjson").await;
-    let mut unread = Stream::open(&client, "changes?initial=true", "application/x-ndjson").await;
+    let mut events = FeedStream::open(&client, "changes?initial=true", "text/event-stream").await;
+    let mut lines = FeedStream::open(&client, "changes?initial=true", "application/x-ndjson").await;
+    let mut unread = FeedStream::open(&client, "changes?initial=true", "application/x-ndjson").await;
     assert!(events.line().await.unwrap().starts_with("data: "));
     let first = lines.json().await;
     let limits = TenantLimits {
@@ -353,8 +359,8 @@ async fn a_stream_that_ends_among_the_initial_records_offers_no_resume_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_over_an_expired_record_is_preceded_by_its_expire() {
-    let client = Client::levelled().await;
+async fn write_over_an_expired_record_is_preceded_by_its_expire() {
+    let client = Client::upgraded().await;
     let rare_sweeps = kvfleet_api::admin::Settings {
         sweep_interval_ms: 3_600_000,
         ..Default::default()
@@ -371,33 +377,41 @@ async fn a_write_over_an_expired_record_is_preceded_by_its_expire() {
     };
     assert_eq!(write("1s").await, 200);
     let rewritten = async { while write("1h").await != 200 {} };
-    tokio::time::timeout(LIMIT, rewritten).await.unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, rewritten).await.unwrap();
     client.put("live", "2").await;
 
-    let all = told(&client.ask(&format!("GET changes?since={begin}")).await);
-    let types = |key: &str| -> Vec<&str> { all.iter().filter(|one| one.1 == key).map(|one| one.0.as_str()).collect() };
+    let all = events_of(&client.run(&format!("GET changes?since={begin}")).await);
+    let types = |key: &str| -> Vec<&str> { all.iter().filter(|event| event.1 == key).map(|event| event.0.as_str()).collect() };
     for key in ["lock", "counter", "list"] {
         assert_eq!(types(key), ["put", "expire", "put"], "{key}");
     }
     assert_eq!(types("live"), ["put"]);
     assert!(all.is_sorted_by_key(|change| change.2), "{all:?}");
-    assert_eq!(client.member.app.latest().changes().of(crate::state::ChangeKind::Expire), 3);
+    assert_eq!(
+        client
+            .member
+            .app
+            .latest_view()
+            .change_counts()
+            .get(crate::state::ChangeKind::Expire),
+        3
+    );
     // A consumer that stops after any event and resumes from its revision misses nothing.
     for (position, (.., revision)) in all.iter().enumerate() {
-        let rest = told(&client.ask(&format!("GET changes?since={revision}&timeout=0s")).await);
+        let rest = events_of(&client.run(&format!("GET changes?since={revision}&timeout=0s")).await);
         assert!(rest.ends_with(&all[position + 1..]), "after {revision}: {rest:?}");
     }
     for limit in [1, 2, 3] {
         let (mut paged, mut since) = (Vec::new(), begin);
         while paged.len() < all.len() {
-            let page = client.ask(&format!("GET changes?since={since}&limit={limit}&timeout=0s")).await;
-            assert!((1..=limit.max(2)).contains(&told(&page).len()), "{:?}", page.body);
-            paged.extend(told(&page));
+            let page = client.run(&format!("GET changes?since={since}&limit={limit}&timeout=0s")).await;
+            assert!((1..=limit.max(2)).contains(&events_of(&page).len()), "{:?}", page.body);
+            paged.extend(events_of(&page));
             since = page.json()["revision"].as_u64().unwrap();
         }
         assert_eq!(paged, all, "limit={limit}");
     }
-    let mut stream = Stream::open(&client, &format!("changes?since={begin}"), "application/x-ndjson").await;
+    let mut stream = FeedStream::open(&client, &format!("changes?since={begin}"), "application/x-ndjson").await;
     assert_eq!(stream.json().await["type"], "bookmark");
     for (kind, key, _) in &all {
         let change = stream.json().await;
@@ -407,14 +421,14 @@ async fn a_write_over_an_expired_record_is_preceded_by_its_expire() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_escape_unicode_line_separators() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let text = "a\u{2028}b\u{2029}c\u{85}d\u{2027}\u{a0}";
     let begin = client.put("z", "1").await.revision();
     let record = json!({"key": text, "value": {"text": text}, "meta": {"note": text}});
     assert_eq!(client.post("keys", record).await.status, 201);
     for accept in ["application/x-ndjson", "text/event-stream"] {
         for path in ["changes?initial=true".to_owned(), format!("changes?since={begin}")] {
-            let mut stream = Stream::open(&client, &path, accept).await;
+            let mut stream = FeedStream::open(&client, &path, accept).await;
             let mut line = String::new();
             while !line.contains("\"put\"") {
                 line = stream.line().await.unwrap();

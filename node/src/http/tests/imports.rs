@@ -12,39 +12,39 @@ fn records(keys: std::ops::Range<usize>) -> String {
     keys.map(|key| format!("{{\"key\":\"k{key}\",\"value\":\"v\"}}\n")).collect()
 }
 
-fn end(count: usize) -> String {
+fn end_line(count: usize) -> String {
     format!("{}\n", json!({"end": true, "count": count, "revision": 9}))
 }
 
-async fn import(client: &Client, body: impl Into<Body>) -> Answer {
+async fn import(client: &Client, body: impl Into<Body>) -> TestResponse {
     client.call("POST", "import", LINES, body).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_end_line_with_another_count_is_refused() {
-    let client = Client::levelled().await;
+async fn end_line_with_a_wrong_count_is_refused() {
+    let client = Client::upgraded().await;
     for (present, stated) in [(100, 1_200), (0, 7), (12, 11)] {
-        let refused = import(&client, records(0..present) + &end(stated)).await;
+        let refused = import(&client, records(0..present) + &end_line(stated)).await;
         assert_eq!(refused.status, 400, "{:?}", refused.body);
         let problem = refused.problem();
         assert_eq!(problem.pointer, Some(format!("/{}/count", present + 1)));
         let counts = format!("counts {stated} records, but {present} precede it");
         assert!(problem.detail.contains(&counts), "{}", problem.detail);
     }
-    assert_eq!(client.used().await.1, 0);
+    assert_eq!(client.usage().await.1, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_response_says_whether_the_body_ended_with_an_end_line() {
-    let client = Client::levelled().await;
+async fn response_reports_whether_the_body_had_an_end_line() {
+    let client = Client::upgraded().await;
     let expired = "{\"key\":\"old\",\"value\":\"v\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n\n";
     for (body, end_seen) in [
         (String::new(), false),
         (records(0..2), false),
-        (records(0..2) + &end(2) + "\n", true),
-        (records(0..600) + expired + &end(601), true),
-        (records(0..2) + &end(2) + &records(2..5) + &end(3), true),
-        (records(0..2) + &end(2) + &records(2..5), false),
+        (records(0..2) + &end_line(2) + "\n", true),
+        (records(0..600) + expired + &end_line(601), true),
+        (records(0..2) + &end_line(2) + &records(2..5) + &end_line(3), true),
+        (records(0..2) + &end_line(2) + &records(2..5), false),
     ] {
         let imported = import(&client, body.clone()).await;
         assert_eq!(imported.json()["end_seen"], end_seen, "{:?} for {body}", imported.body);
@@ -52,10 +52,10 @@ async fn the_response_says_whether_the_body_ended_with_an_end_line() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resumed_export_can_be_appended_to_its_first_part() {
-    let client = Client::levelled().await;
+async fn resumed_export_can_be_appended_to_its_first_part() {
+    let client = Client::upgraded().await;
     import(&client, records(0..5)).await;
-    let rest = client.ask("GET export?start_after=k1").await.body;
+    let rest = client.run("GET export?start_after=k1").await.body;
     let rest = std::str::from_utf8(&rest).unwrap();
     let imported = import(&client, records(0..2) + rest).await.json();
     assert_eq!((&imported["imported"], &imported["end_seen"]), (&json!(5), &json!(false)));
@@ -66,7 +66,7 @@ async fn a_resumed_export_can_be_appended_to_its_first_part() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let in_an_hour = client.member.app.now_ms() + 3_600_000;
     for (mut line, seconds) in [
         (json!({"ttl_seconds": 60}), 30..=60),
@@ -77,14 +77,17 @@ async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
     ] {
         (line["key"], line["value"]) = (json!("s"), json!("x"));
         assert_eq!(import(&client, line.to_string()).await.status, 200, "{line}");
-        let left = client.ask("GET keys").await.json()["items"][0]["ttl_seconds"].as_u64();
-        assert!(left.is_some_and(|left| seconds.contains(&left)), "{line}: {left:?}");
+        let remaining = client.run("GET keys").await.json()["items"][0]["ttl_seconds"].as_u64();
+        assert!(
+            remaining.is_some_and(|remaining| seconds.contains(&remaining)),
+            "{line}: {remaining:?}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_would_be_ignored_is_refused() {
-    let client = Client::levelled().await;
+async fn field_that_would_be_ignored_is_refused() {
+    let client = Client::upgraded().await;
     for (line, pointer) in [
         (r#"{"key":"a","value":"x","end":true}"#, "/1/end"),
         (r#"{"key":"a","value":"x","count":1}"#, "/1/count"),
@@ -101,16 +104,16 @@ async fn a_member_that_would_be_ignored_is_refused() {
         assert_eq!(refused.status, 400, "{line}");
         assert_eq!(refused.problem().pointer.as_deref(), Some(pointer), "{line}");
     }
-    assert_eq!(client.used().await.1, 0);
+    assert_eq!(client.usage().await.1, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_record_that_expires_during_the_import_is_skipped() {
-    let client = Client::levelled().await;
+async fn record_that_expires_during_the_import_is_skipped() {
+    let client = Client::upgraded().await;
     let imports = ["overwrite", "skip"].map(async |conflict| {
         let app = client.member.app.clone();
         let expires_ms = app.now_ms() + 1_300;
-        let line = json!({"key": "short", "value": "v", "expires_at": crate::http::time::to_text(expires_ms)});
+        let line = json!({"key": "short", "value": "v", "expires_at": crate::http::time::format(expires_ms)});
         let first = futures::stream::once(async move { format!("{line}\n") });
         let second = futures::stream::once(async move {
             while app.now_ms() + 900 < expires_ms {
@@ -128,8 +131,8 @@ async fn a_record_that_expires_during_the_import_is_skipped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_usual_ndjson_media_types_are_accepted() {
-    let client = Client::levelled().await;
+async fn common_ndjson_media_types_are_accepted() {
+    let client = Client::upgraded().await;
     for media in [
         "application/ndjson",
         "application/jsonl; charset=utf-8",
@@ -143,19 +146,19 @@ async fn the_usual_ndjson_media_types_are_accepted() {
         let imported = client.call("POST", "import", &[("content-type", media)], records(0..2)).await;
         assert_eq!(imported.status, 200, "{media}");
     }
-    for (media, named) in [("text/csv", "CSV"), ("application/gzip", "Content-Encoding: gzip")] {
+    for (media, hint) in [("text/csv", "CSV"), ("application/gzip", "Content-Encoding: gzip")] {
         let refused = client.call("POST", "import", &[("content-type", media)], "").await.problem();
-        assert!(refused.status == 415 && refused.detail.contains(named), "{refused:?}");
+        assert!(refused.status == 415 && refused.detail.contains(hint), "{refused:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_format_is_named_with_a_conversion_from_the_manual() {
+async fn other_formats_are_named_with_a_documented_conversion() {
     let limits = TenantLimits {
         max_value_size: 1 << 10,
         ..TenantLimits::default()
     };
-    let client = Client::levelled_with(limits).await;
+    let client = Client::upgraded_with(limits).await;
     let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});
     let pair = json!({"key": "YQ==", "create_revision": 2, "mod_revision": 2, "version": 1, "value": "eA=="});
@@ -166,7 +169,7 @@ async fn another_format_is_named_with_a_conversion_from_the_manual() {
         )
     };
     let consul = json!({"key": "a", "flags": 0, "value": "eA=="});
-    for (body, named) in [
+    for (body, hint) in [
         (json!([record]).to_string(), "a JSON array"),
         (format!("{:#}", json!([record])), "a JSON array"),
         (json!(vec![&record; 5_000]).to_string(), "a JSON array"),
@@ -190,9 +193,9 @@ async fn another_format_is_named_with_a_conversion_from_the_manual() {
         ("greeting\nhello\n".to_owned(), "one JSON object"),
     ] {
         let refused = import(&client, body).await;
-        assert_eq!(refused.refused(), (400, Code::InvalidBody), "{named}");
+        assert_eq!(refused.error(), (400, Code::InvalidBody), "{hint}");
         let detail = refused.problem().detail;
-        assert!(detail.contains(named), "{named}: {detail}");
+        assert!(detail.contains(hint), "{hint}: {detail}");
         if let Some(command) = detail.split('`').find(|quoted| quoted.starts_with("jq ")) {
             assert!(manual.contains(command), "docs/api.md lacks {command}");
         }
@@ -201,5 +204,5 @@ async fn another_format_is_named_with_a_conversion_from_the_manual() {
     std::io::Write::write_all(&mut gzip, records(0..2).as_bytes()).unwrap();
     let detail = import(&client, gzip.finish().unwrap()).await.problem().detail;
     assert!(detail.contains("Content-Encoding: gzip"), "{detail}");
-    assert_eq!(client.used().await.1, 0);
+    assert_eq!(client.usage().await.1, 0);
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn small() -> TenantLimits {
+fn small_limits() -> TenantLimits {
     TenantLimits {
         quota_storage: 64 << 10,
         quota_keys: 5,
@@ -16,7 +16,7 @@ fn small() -> TenantLimits {
 /// covers rows 7, 8, 44, 89
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sizes_are_limited() {
-    let client = Client::with(small()).await;
+    let client = Client::with_limits(small_limits()).await;
     // Characters, not bytes.
     assert_eq!(client.put(&"%C3%BC".repeat(32), "1").await.status, 201);
     assert_eq!(client.put("v", "").await.status, 201);
@@ -24,86 +24,89 @@ async fn sizes_are_limited() {
     assert_eq!(client.call("PUT", "keys/v", &[], full.clone()).await.status, 204);
     let with_metadata = async |value: &str| client.call("PUT", "keys/m", &[("kv-meta-abcdefgh", value)], "").await;
     assert_eq!(with_metadata("12345678").await.status, 201);
-    let before = client.used().await;
+    let before = client.usage().await;
 
     let long = "k".repeat(33);
-    assert_eq!(client.put(&long, "1").await.limited(), (400, Code::InvalidKey, Some(32)));
+    assert_eq!(client.put(&long, "1").await.limit_error(), (400, Code::InvalidKey, Some(32)));
     assert_eq!(
-        client.get(&long).await.refused(),
+        client.get(&long).await.error(),
         (404, Code::KeyNotFound),
         "no such key can be there"
     );
     let over = [&full[..], b"x"].concat();
     let large = client.call("PUT", "keys/v", &[], over.clone()).await;
-    assert_eq!(large.limited(), (413, Code::ValueTooLarge, Some(16 << 10)));
+    assert_eq!(large.limit_error(), (413, Code::ValueTooLarge, Some(16 << 10)));
     let streamed = async |value: &[u8]| {
-        let pieces = value
+        let chunks = value
             .chunks(1_000)
-            .map(|piece| Ok::<_, std::io::Error>(Bytes::copy_from_slice(piece)));
-        let body = Body::from_stream(futures::stream::iter(pieces.collect::<Vec<_>>()));
+            .map(|chunk| Ok::<_, std::io::Error>(Bytes::copy_from_slice(chunk)));
+        let body = Body::from_stream(futures::stream::iter(chunks.collect::<Vec<_>>()));
         client.call("PUT", "keys/v", &[], body).await
     };
-    assert_eq!(streamed(&over).await.refused(), (413, Code::ValueTooLarge));
+    assert_eq!(streamed(&over).await.error(), (413, Code::ValueTooLarge));
     assert_eq!(streamed(&full).await.status, 204, "exactly the limit, in pieces");
     assert_eq!(client.get("v").await.body, full);
-    assert_eq!(with_metadata("123456789").await.limited(), (400, Code::InvalidParameter, Some(16)));
+    assert_eq!(
+        with_metadata("123456789").await.limit_error(),
+        (400, Code::InvalidParameter, Some(16))
+    );
     let json = client.call("PUT", "keys/v", &[("content-type", "application/json")], "{").await;
-    assert_eq!(json.refused(), (400, Code::InvalidBody));
+    assert_eq!(json.error(), (400, Code::InvalidBody));
     assert_eq!(json.problem().pointer.as_deref(), Some(""));
-    assert_eq!(client.used().await, before, "what is refused writes nothing");
+    assert_eq!(client.usage().await, before, "what is refused writes nothing");
 }
 
 /// covers rows 10, 11, 89
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn quotas_are_kept() {
-    let client = Client::with(small()).await;
+async fn quotas_are_enforced() {
+    let client = Client::with_limits(small_limits()).await;
     let put = async |key: &str, size: usize| client.call("PUT", &format!("keys/{key}"), &[], vec![b'x'; size]).await;
     for key in ["a", "b", "c"] {
         assert_eq!(put(key, 16 << 10).await.status, 201);
     }
-    let rest = (64 << 10) - usize::try_from(client.used().await.0).unwrap() - 1;
-    let over = put("d", rest + 1).await;
-    assert_eq!(over.limited(), (403, Code::StorageQuotaExceeded, Some(64 << 10)));
+    let free = (64 << 10) - usize::try_from(client.usage().await.0).unwrap() - 1;
+    let over = put("d", free + 1).await;
+    assert_eq!(over.limit_error(), (403, Code::StorageQuotaExceeded, Some(64 << 10)));
     assert_eq!(client.get("d").await.status, 404);
-    assert_eq!(put("d", rest).await.status, 201, "exactly full fits");
-    assert_eq!(client.used().await, (64 << 10, 4));
+    assert_eq!(put("d", free).await.status, 201, "exactly full fits");
+    assert_eq!(client.usage().await, (64 << 10, 4));
     assert_eq!(put("a", 16 << 10).await.status, 204, "what does not grow passes");
-    assert_eq!(put("e", 0).await.refused(), (403, Code::StorageQuotaExceeded));
+    assert_eq!(put("e", 0).await.error(), (403, Code::StorageQuotaExceeded));
     assert_eq!(put("a", 0).await.status, 204);
     assert_eq!(put("e", 1).await.status, 201);
-    assert_eq!(put("f", 1).await.limited(), (403, Code::KeyCountExceeded, Some(5)));
+    assert_eq!(put("f", 1).await.limit_error(), (403, Code::KeyCountExceeded, Some(5)));
     assert_eq!(put("e", 2).await.status, 204, "an overwrite is no new key");
 
     // Below the use: what is there stays, shrinking goes on, growing does not. In force with the answer to the edit.
-    let less = TenantLimits {
+    let lowered = TenantLimits {
         quota_storage: 1 << 10,
-        ..small()
+        ..small_limits()
     };
-    client.member.tenant("acme", 1, less).await;
+    client.member.tenant("acme", 1, lowered).await;
     assert_eq!(put("b", (16 << 10) - 1).await.status, 204);
-    assert_eq!(put("b", 16 << 10).await.refused(), (403, Code::StorageQuotaExceeded));
+    assert_eq!(put("b", 16 << 10).await.error(), (403, Code::StorageQuotaExceeded));
     assert_eq!(client.get("c").await.body.len(), 16 << 10);
-    assert_eq!(client.ask("DELETE keys/b").await.status, 204);
+    assert_eq!(client.run("DELETE keys/b").await.status, 204);
 }
 
 /// covers row 11
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expired_records_make_room() {
+async fn expired_records_free_their_quota() {
     let limits = TenantLimits {
         quota_storage: 100,
-        ..small()
+        ..small_limits()
     };
-    let client = Client::with(limits).await;
+    let client = Client::with_limits(limits).await;
     // No sweep comes by itself while this test runs.
-    let calm = kvfleet_api::admin::Settings {
+    let no_sweeps = kvfleet_api::admin::Settings {
         generation: 1,
         sweep_interval_ms: 3_600_000,
         ..Default::default()
     };
-    client.member.settings(calm).await;
-    let most = async |key: &str| client.call("PUT", key, &[], "0123456789".repeat(7)).await.status;
-    assert_eq!(most("keys/a?ttl=1s").await, 201);
-    client.expired("a").await;
-    assert_eq!(most("keys/b").await, 201);
-    assert_eq!(client.used().await, (71, 1));
+    client.member.settings(no_sweeps).await;
+    let put_large = async |key: &str| client.call("PUT", key, &[], "0123456789".repeat(7)).await.status;
+    assert_eq!(put_large("keys/a?ttl=1s").await, 201);
+    client.wait_expired("a").await;
+    assert_eq!(put_large("keys/b").await, 201);
+    assert_eq!(client.usage().await, (71, 1));
 }

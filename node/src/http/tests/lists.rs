@@ -6,13 +6,18 @@ use super::*;
 
 /// covers rows 32, 33, 34
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_list_is_changed_at_its_ends() {
-    let client = Client::levelled().await;
-    let made = client
+async fn list_supports_push_and_pop_at_both_ends() {
+    let client = Client::upgraded().await;
+    let created = client
         .post("lists/jobs?ack=all", json!({"op": "push", "values": ["a", "b"], "ttl": "1h"}))
         .await;
-    assert_eq!((made.status.as_u16(), &made.json()["count"]), (201, &json!(2)), "{:?}", made.body);
-    assert_eq!(made.json()["ttl_seconds"], 3_600);
+    assert_eq!(
+        (created.status.as_u16(), &created.json()["count"]),
+        (201, &json!(2)),
+        "{:?}",
+        created.body
+    );
+    assert_eq!(created.json()["ttl_seconds"], 3_600);
     let pushed = client
         .post("lists?key=jobs", json!({"op": "push", "values": ["c/\"ü\""], "end": "head"}))
         .await;
@@ -33,21 +38,21 @@ async fn a_list_is_changed_at_its_ends() {
             r#"{"op":"pop"}"#,
         )
         .await;
-    assert_eq!(stale.refused(), (412, Code::PreconditionFailed));
+    assert_eq!(stale.error(), (412, Code::PreconditionFailed));
     client.post("lists/jobs", json!({"op": "pop"})).await;
-    let nothing = client.post("lists/jobs", json!({"op": "pop"})).await;
-    assert_eq!((nothing.status.as_u16(), nothing.json().get("values")), (200, Some(&json!([]))));
+    let empty = client.post("lists/jobs", json!({"op": "pop"})).await;
+    assert_eq!((empty.status.as_u16(), empty.json().get("values")), (200, Some(&json!([]))));
 
     client.put("text", "x").await;
     assert_eq!(
-        client.post("lists/text", json!({"op": "push", "values": ["a"]})).await.refused(),
+        client.post("lists/text", json!({"op": "push", "values": ["a"]})).await.error(),
         (409, Code::KindMismatch)
     );
     assert_eq!(
-        client.post("lists/none", json!({"op": "pop"})).await.refused(),
+        client.post("lists/none", json!({"op": "pop"})).await.error(),
         (404, Code::KeyNotFound)
     );
-    for (sent, pointer) in [
+    for (body, pointer) in [
         (json!({"op": "push"}), ""),
         (json!({"op": "push", "values": ["a", 1]}), "/values"),
         (json!({"op": "push", "values": ["a"], "count": 1}), "/count"),
@@ -55,22 +60,22 @@ async fn a_list_is_changed_at_its_ends() {
         (json!({"op": "pop", "count": 1_001}), "/count"),
         (json!({"op": "delete"}), "/op"),
     ] {
-        let refused = client.post("lists/jobs", sent.clone()).await;
-        assert_eq!(refused.refused(), (400, Code::InvalidBody), "{sent}");
-        assert_eq!(refused.problem().pointer.unwrap_or_default(), pointer, "{sent}");
+        let refused = client.post("lists/jobs", body.clone()).await;
+        assert_eq!(refused.error(), (400, Code::InvalidBody), "{body}");
+        assert_eq!(refused.problem().pointer.unwrap_or_default(), pointer, "{body}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_list_is_written_and_read_as_any_record() {
-    let client = Client::levelled().await;
+async fn list_is_written_and_read_like_any_record() {
+    let client = Client::upgraded().await;
     let kind = [("kv-kind", "list")];
     assert_eq!(client.call("PUT", "keys/l", &kind, r#"["a", "b"]"#).await.status, 201);
     assert_eq!(
-        client.call("PUT", "keys/l", &kind, r#"{"a": 1}"#).await.refused(),
+        client.call("PUT", "keys/l", &kind, r#"{"a": 1}"#).await.error(),
         (400, Code::InvalidBody)
     );
-    let item = client.ask("GET keys/l?view=item").await.json();
+    let item = client.run("GET keys/l?view=item").await.json();
     assert_eq!((&item["kind"], &item["value"]), (&json!("list"), &json!(["a", "b"])));
     let patched = client
         .call("PATCH", "keys/l", &[("content-type", "application/json")], r#"["c"]"#)
@@ -87,21 +92,21 @@ async fn a_list_is_written_and_read_as_any_record() {
         {"op": "pop", "key": "l"},
         {"op": "put", "key": "j", "value": ["x", 1]},
     ]});
-    let done = client.post("batch", ops).await;
-    assert_eq!(done.status, 200, "{:?}", done.body);
-    let results = &done.json()["results"];
+    let batch = client.post("batch", ops).await;
+    assert_eq!(batch.status, 200, "{:?}", batch.body);
+    let results = &batch.json()["results"];
     assert_eq!((&results[1]["count"], &results[2]["values"]), (&json!(3), &json!(["c"])));
-    let page = client.ask("GET keys").await.json();
+    let page = client.run("GET keys").await.json();
     let kinds: Vec<_> = page["items"]
         .as_array()
         .unwrap()
         .iter()
         .map(|item| (item["kind"].clone(), item["value"].clone()))
         .collect();
-    let wanted = [
+    let expected = [
         (json!("json"), json!(["x", 1])),
         (json!("list"), json!([])),
         (json!("list"), json!(["x", "y", "z"])),
     ];
-    assert_eq!(kinds, wanted);
+    assert_eq!(kinds, expected);
 }

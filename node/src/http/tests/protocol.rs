@@ -5,15 +5,15 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 use super::{
-    server::{Served, answer, rest},
+    server::{TestServer, read_response, read_to_close},
     *,
 };
 
 /// Sends these bytes on a new connection and reads until it ends.
-async fn exchange(served: &Served, request: &str) -> String {
-    let mut stream = served.connect().await;
+async fn exchange(server: &TestServer, request: &str) -> String {
+    let mut stream = server.connect().await;
     stream.write_all(request.as_bytes()).await.unwrap();
-    rest(&mut stream).await
+    read_to_close(&mut stream).await
 }
 
 fn problem(response: &str) -> Problem {
@@ -27,28 +27,30 @@ fn problem(response: &str) -> Problem {
 }
 
 /// Uploads 1 MiB at 200 KiB/s, and reads only afterwards.
-pub(super) async fn check_slow_refused_upload(served: &Served, headers: &str) {
-    let mut stream = served.begin("PUT", "a", &format!("content-length: 1048576\r\n{headers}")).await;
+pub(super) async fn check_slow_refused_upload(server: &TestServer, headers: &str) {
+    let mut stream = server
+        .start_request("PUT", "a", &format!("content-length: 1048576\r\n{headers}"))
+        .await;
     for _ in 0..32 {
         stream.write_all(&vec![0; 32 << 10]).await.unwrap();
         tokio::time::sleep(Duration::from_millis(160)).await;
     }
-    assert_eq!(problem(&rest(&mut stream).await).code, Code::TokenInvalid);
+    assert_eq!(problem(&read_to_close(&mut stream).await).code, Code::TokenInvalid);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_upload_receives_its_refusal() {
-    let mut served = Served::start().await;
-    served.client.token = "wrong".to_owned();
+async fn slow_upload_receives_its_refusal() {
+    let mut server = TestServer::start().await;
+    server.client.token = "wrong".to_owned();
     // A client need not wait for the 100 response that it asks for.
     tokio::join!(
-        check_slow_refused_upload(&served, ""),
-        check_slow_refused_upload(&served, "expect: 100-continue\r\n")
+        check_slow_refused_upload(&server, ""),
+        check_slow_refused_upload(&server, "expect: 100-continue\r\n")
     );
 }
 
-pub(super) async fn check_host(served: &Served) {
-    let token = &served.client.token;
+pub(super) async fn check_host(server: &TestServer) {
+    let token = &server.client.token;
     for (version, host, is_valid) in [
         ("1.1", "", false),
         ("1.1", "host: a\r\nhost: a\r\n", false),
@@ -64,7 +66,7 @@ pub(super) async fn check_host(served: &Served) {
         ("1.1", "host: [::1]:8080\r\n", true),
     ] {
         let request = format!("GET /api/v1/whoami HTTP/{version}\r\n{host}authorization: Bearer {token}\r\nconnection: close\r\n\r\n");
-        let response = exchange(served, &request).await;
+        let response = exchange(server, &request).await;
         let status = if is_valid { 200 } else { 400 };
         assert!(response.starts_with(&format!("HTTP/{version} {status} ")), "{host:?}: {response}");
         assert_eq!(response.contains(r#""pointer":"Host""#), !is_valid, "{response}");
@@ -72,20 +74,20 @@ pub(super) async fn check_host(served: &Served) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_needs_one_valid_host() {
-    check_host(&Served::start().await).await;
+async fn request_needs_one_valid_host() {
+    check_host(&TestServer::start().await).await;
 }
 
-pub(super) async fn check_header_limit(served: &Served) {
-    // `Served::head` adds two headers.
+pub(super) async fn check_header_limit(server: &TestServer) {
+    // `TestServer::send_head` adds two headers.
     let headers = |count: usize| (2..count).map(|number| format!("kv-meta-{number}: 1\r\n")).collect::<String>();
-    let mut stream = served.begin("PUT", "limit", &headers(100)).await;
-    assert!(answer(&mut stream).await.starts_with("HTTP/1.1 201 "));
+    let mut stream = server.start_request("PUT", "limit", &headers(100)).await;
+    assert!(read_response(&mut stream).await.starts_with("HTTP/1.1 201 "));
     // On a connection that has been used, and with a body that is still being sent.
     let too_many = headers(100) + "content-length: 8000000\r\n";
-    served.head(&mut stream, "PUT", "limit", &too_many).await;
+    server.send_head(&mut stream, "PUT", "limit", &too_many).await;
     stream.write_all(&vec![0; 8_000_000]).await.unwrap();
-    let refused = problem(&rest(&mut stream).await);
+    let refused = problem(&read_to_close(&mut stream).await);
     assert_eq!(
         (refused.status, refused.code, refused.limit),
         (431, Code::RequestTooLarge, Some(100))
@@ -94,12 +96,12 @@ pub(super) async fn check_header_limit(served: &Served) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_many_headers_get_a_problem_that_names_the_limit() {
-    check_header_limit(&Served::start().await).await;
+    check_header_limit(&TestServer::start().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_head_that_cannot_be_parsed_gets_a_problem() {
-    let served = Served::start().await;
+async fn malformed_head_gets_a_problem() {
+    let server = TestServer::start().await;
     let (large, long) = ("x".repeat(200_000), "x".repeat(70_000));
     let (too_large, malformed) = (Code::RequestTooLarge, (400, Code::InvalidParameter, None));
     for (head, expected) in [
@@ -109,43 +111,43 @@ async fn a_head_that_cannot_be_parsed_gets_a_problem() {
         ("GET /a key HTTP/1.1".to_owned(), malformed),
         ("PUT / HTTP/1.1\r\ncontent-length: ten".to_owned(), malformed),
     ] {
-        let refused = problem(&exchange(&served, &format!("{head}\r\nhost: t\r\n\r\n")).await);
+        let refused = problem(&exchange(&server, &format!("{head}\r\nhost: t\r\n\r\n")).await);
         assert_eq!((refused.status, refused.code, refused.limit), expected, "{head:.40}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_value_that_looks_like_an_error_response_is_served_unchanged() {
-    let served = Served::start().await;
+async fn value_resembling_an_error_response_is_served_unchanged() {
+    let server = TestServer::start().await;
     let value = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    served.client.put("a", value).await;
-    let mut stream = served.begin("GET", "a", "").await;
-    assert!(answer(&mut stream).await.ends_with(value));
+    server.client.put("a", value).await;
+    let mut stream = server.start_request("GET", "a", "").await;
+    assert!(read_response(&mut stream).await.ends_with(value));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unknown_transfer_coding_is_refused() {
-    let served = Served::start().await;
+async fn unknown_transfer_coding_is_refused() {
+    let server = TestServer::start().await;
     for coding in ["gzip, chunked", "gzip\r\ntransfer-encoding: chunked"] {
-        let mut stream = served.begin("PUT", "a", &format!("transfer-encoding: {coding}\r\n")).await;
+        let mut stream = server.start_request("PUT", "a", &format!("transfer-encoding: {coding}\r\n")).await;
         stream.write_all(b"1\r\nx\r\n0\r\n\r\n").await.unwrap();
-        let refused = problem(&answer(&mut stream).await);
+        let refused = problem(&read_response(&mut stream).await);
         assert_eq!((refused.status, refused.retryable), (501, false));
     }
-    assert_eq!(served.client.get("a").await.status, 404);
+    assert_eq!(server.client.get("a").await.status, 404);
 }
 
 /// The client sends all of its body before it reads. Request and response both exceed the socket buffers.
-pub(super) async fn check_get_with_body(served: &Served) {
+pub(super) async fn check_get_with_body(server: &TestServer) {
     let value = "v".repeat(1 << 20);
     for key in 0..6 {
-        served.client.call("PUT", &format!("keys/large{key}"), &[], value.clone()).await;
+        server.client.call("PUT", &format!("keys/large{key}"), &[], value.clone()).await;
     }
-    let token = &served.client.token;
+    let token = &server.client.token;
     for (path, end) in [("keys/large0", "vvv"), ("keys?prefix=large&max_bytes=8000000", "}")] {
         let head = format!("GET /api/v1/tenants/acme/{path} HTTP/1.1\r\nhost: t\r\nauthorization: Bearer {token}\r\n");
         let request = format!("{head}content-length: 30000000\r\n\r\n{}", "x".repeat(30_000_000));
-        let response = tokio::time::timeout(LIMIT, exchange(served, &request)).await.unwrap();
+        let response = tokio::time::timeout(TEST_TIMEOUT, exchange(server, &request)).await.unwrap();
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("connection: close"), "{head}");
         assert!(body.len() >= value.len() && body.ends_with(end), "{path}");
@@ -153,47 +155,47 @@ pub(super) async fn check_get_with_body(served: &Served) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_get_with_a_large_body_is_served_and_announces_the_close() {
-    check_get_with_body(&Served::start().await).await;
+async fn get_with_a_large_body_is_served_and_announces_the_close() {
+    check_get_with_body(&TestServer::start().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_stays_open_after_a_body_that_was_read() {
-    let served = Served::start().await;
-    let mut stream = served.connect().await;
+async fn connection_stays_open_after_a_fully_read_body() {
+    let server = TestServer::start().await;
+    let mut stream = server.connect().await;
     for (headers, body, status) in [
         ("content-length: 1\r\n", "x", 201),
         ("transfer-encoding: chunked\r\n", "1\r\nx\r\n0\r\n\r\n", 204),
         ("transfer-encoding: Chunked\r\nif-none-match: *\r\n", "1\r\nx\r\n0\r\n\r\n", 412),
     ] {
-        served.head(&mut stream, "PUT", "a", headers).await;
+        server.send_head(&mut stream, "PUT", "a", headers).await;
         stream.write_all(body.as_bytes()).await.unwrap();
-        let response = answer(&mut stream).await;
+        let response = read_response(&mut stream).await;
         assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
         assert!(!response.contains("connection: close"), "{response}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_http_1_0_response_announces_the_close() {
-    let served = Served::start().await;
-    let token = &served.client.token;
+async fn http_1_0_response_announces_the_close() {
+    let server = TestServer::start().await;
+    let token = &server.client.token;
     for (path, headers) in [
         ("usage", ""),
         ("export", "connection: keep-alive\r\n"),
         ("usage", "connection: keep-alive\r\ncontent-length: 5\r\n"),
     ] {
         let request = format!("GET /api/v1/tenants/acme/{path} HTTP/1.0\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
-        let response = exchange(&served, &request).await;
+        let response = exchange(&server, &request).await;
         assert!(response.contains("connection: close\r\n"), "{path} {headers}: {response}");
     }
 }
 
-pub(super) async fn check_head_of_empty_value(served: &Served) {
-    served.client.put("empty", "").await;
+pub(super) async fn check_head_of_empty_value(server: &TestServer) {
+    server.client.put("empty", "").await;
     let mut heads = Vec::new();
     for method in ["GET", "HEAD"] {
-        let response = rest(&mut served.begin(method, "empty", "connection: close\r\n").await).await;
+        let response = read_to_close(&mut server.start_request(method, "empty", "connection: close\r\n").await).await;
         let mut lines: Vec<_> = response
             .lines()
             .filter(|line| !line.starts_with("date"))
@@ -204,11 +206,16 @@ pub(super) async fn check_head_of_empty_value(served: &Served) {
         heads.push(lines);
     }
     assert_eq!(heads[0], heads[1]);
-    let unchanged = rest(&mut served.begin("HEAD", "empty", "connection: close\r\nif-none-match: *\r\n").await).await;
+    let unchanged = read_to_close(
+        &mut server
+            .start_request("HEAD", "empty", "connection: close\r\nif-none-match: *\r\n")
+            .await,
+    )
+    .await;
     assert!(unchanged.starts_with("HTTP/1.1 304 ") && !unchanged.contains("content-length"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn head_of_an_empty_value_has_the_headers_of_get() {
-    check_head_of_empty_value(&Served::start().await).await;
+    check_head_of_empty_value(&TestServer::start().await).await;
 }

@@ -9,22 +9,22 @@ use super::*;
 
 /// Writes these records, each with this value, a thousand in one write.
 async fn fill(client: &Client, keys: &[String], value: &str) {
-    for some in keys.chunks(1_000) {
-        let ops: Vec<_> = some.iter().map(|key| json!({"op": "put", "key": key, "value": value})).collect();
+    for chunk in keys.chunks(1_000) {
+        let ops: Vec<_> = chunk.iter().map(|key| json!({"op": "put", "key": key, "value": value})).collect();
         assert_eq!(client.post("batch", json!({"ops": ops})).await.status, 200);
     }
 }
 
-fn texts(answer: &Value, list: &str, member: &str) -> Vec<String> {
-    let items = answer[list].as_array().unwrap_or_else(|| panic!("no {list}: {answer}"));
-    items.iter().map(|item| item[member].as_str().unwrap().to_owned()).collect()
+fn strings(response: &Value, list: &str, field: &str) -> Vec<String> {
+    let items = response[list].as_array().unwrap_or_else(|| panic!("no {list}: {response}"));
+    items.iter().map(|item| item[field].as_str().unwrap().to_owned()).collect()
 }
 
 /// All answers of a scan, each but the last with a cursor.
 async fn pages(client: &Client, query: &str) -> Vec<Value> {
     let (mut pages, mut cursor) = (Vec::new(), String::new());
     loop {
-        let page = client.ask(&format!("GET keys?{query}{cursor}")).await.json();
+        let page = client.run(&format!("GET keys?{query}{cursor}")).await.json();
         let next = page["cursor"].as_str().map(|next| format!("&cursor={next}"));
         pages.push(page);
         assert!(pages.len() < 1_000, "{query} does not end");
@@ -40,41 +40,41 @@ fn count(pages: &[Value]) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_records_come_in_the_order_of_their_keys_and_absent_ones_do_not() {
+async fn multi_get_keeps_request_order_and_omits_absent_keys() {
     let client = Client::new().await;
     for key in ["a", "b", "c%2Fd"] {
         client.put(key, "v").await;
     }
-    let reader = client.claiming(|claims| claims.scope = "read".into());
-    let by_query = reader.ask("GET keys?key=c/d&key=none&key=a&key=c/d").await.json();
+    let reader = client.with_claims(|claims| claims.scope = "read".into());
+    let by_query = reader.run("GET keys?key=c/d&key=none&key=a&key=c/d").await.json();
     let by_body = reader.post("batch/get", json!({"keys": ["c/d", "none", "a", "c/d"]})).await.json();
-    assert_eq!(texts(&by_query, "items", "key"), ["c/d", "a", "c/d"]);
-    assert_eq!(by_query["revision"].as_u64(), Some(client.member.app.latest().revision()));
+    assert_eq!(strings(&by_query, "items", "key"), ["c/d", "a", "c/d"]);
+    assert_eq!(by_query["revision"].as_u64(), Some(client.member.app.latest_view().revision()));
     assert_eq!((&by_query, by_query.get("left")), (&by_body, None));
-    let encoded = reader.ask("GET keys?key=Yg&key=YQ&key_encoding=base64url&consistency=any").await;
-    assert_eq!(texts(&encoded.json(), "items", "key"), ["b", "a"]);
+    let encoded = reader.run("GET keys?key=Yg&key=YQ&key_encoding=base64url&consistency=any").await;
+    assert_eq!(strings(&encoded.json(), "items", "key"), ["b", "a"]);
     assert!(encoded.header("kv-staleness-ms").is_some());
-    assert_eq!(reader.ask("GET keys?key=a").await.body, "v", "one key is the single record");
+    assert_eq!(reader.run("GET keys?key=a").await.body, "v", "one key is the single record");
     let none = reader.post("batch/get", json!({"keys": []})).await.json();
     assert_eq!(none["items"], json!([]));
 
     // What has no room is named, and can be asked for.
-    let (mut left, mut seen) = (json!(["b", "none", "a", "c/d"]), Vec::new());
+    let (mut left, mut returned) = (json!(["b", "none", "a", "c/d"]), Vec::new());
     while left.is_array() {
         let page = reader.post("batch/get?max_bytes=1", json!({"keys": left})).await.json();
-        seen.extend(texts(&page, "items", "key"));
+        returned.extend(strings(&page, "items", "key"));
         left = page["left"].clone();
     }
-    assert_eq!(seen, ["b", "a", "c/d"]);
+    assert_eq!(returned, ["b", "a", "c/d"]);
 
-    let writer = client.claiming(|claims| claims.scope = "write".into());
+    let writer = client.with_claims(|claims| claims.scope = "write".into());
     let refused = writer.post("batch/get", json!({"keys": ["a"]})).await;
-    assert_eq!(refused.refused(), (403, Code::ScopeMissing));
+    assert_eq!(refused.error(), (403, Code::ScopeMissing));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_records_are_read_as_of_one_moment() {
-    let client = Client::levelled().await;
+async fn multi_get_reads_one_revision() {
+    let client = Client::upgraded().await;
     let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).collect();
     fill(&client, &keys, "0").await;
     let (other, written) = (client.clone(), keys.clone());
@@ -84,30 +84,30 @@ async fn many_records_are_read_as_of_one_moment() {
         }
     });
     let query = format!("GET keys?key={}", keys.join("&key="));
-    let mut seen = BTreeSet::new();
+    let mut observed = BTreeSet::new();
     while !writer.is_finished() {
-        for answer in [client.ask(&query).await, client.post("batch/get", json!({"keys": keys})).await] {
-            let values = texts(&answer.json(), "items", "value");
-            let different: BTreeSet<_> = values.iter().cloned().collect();
-            assert_eq!((values.len(), different.len()), (100, 1), "{different:?}");
-            seen.extend(different);
+        for response in [client.run(&query).await, client.post("batch/get", json!({"keys": keys})).await] {
+            let values = strings(&response.json(), "items", "value");
+            let distinct: BTreeSet<_> = values.iter().cloned().collect();
+            assert_eq!((values.len(), distinct.len()), (100, 1), "{distinct:?}");
+            observed.extend(distinct);
         }
     }
     writer.await.unwrap();
-    assert!(seen.len() > 2, "nothing was written between the reads: {seen:?}");
+    assert!(observed.len() > 2, "nothing was written between the reads: {observed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_of_many_records_has_limits_and_names_what_is_wrong() {
+async fn multi_get_enforces_limits_and_points_to_errors() {
     let client = Client::new().await;
     client.put("k", "v").await;
     let body = |count: usize| json!({"keys": vec!["k"; count]});
     let query = |count: usize| format!("GET keys?{}", vec!["key=k"; count].join("&"));
     let too_many = (413, Code::BatchTooLarge, Some(1_000));
-    assert_eq!(client.post("batch/get", body(1_001)).await.limited(), too_many);
-    assert_eq!(client.ask(&query(1_001)).await.limited(), too_many);
-    for answer in [client.post("batch/get", body(1_000)).await, client.ask(&query(1_000)).await] {
-        assert_eq!(texts(&answer.json(), "items", "key").len(), 1_000);
+    assert_eq!(client.post("batch/get", body(1_001)).await.limit_error(), too_many);
+    assert_eq!(client.run(&query(1_001)).await.limit_error(), too_many);
+    for response in [client.post("batch/get", body(1_000)).await, client.run(&query(1_000)).await] {
+        assert_eq!(strings(&response.json(), "items", "key").len(), 1_000);
     }
     for (request, code, pointer) in [
         ("GET keys?key=a&key=b&prefix=a", Code::InvalidParameter, Some("prefix")),
@@ -118,7 +118,7 @@ async fn a_read_of_many_records_has_limits_and_names_what_is_wrong() {
         ("GET keys?count=true&delimiter=/", Code::InvalidParameter, Some("delimiter")),
         ("GET keys?delimiter=", Code::InvalidParameter, Some("delimiter")),
     ] {
-        let refused = client.ask(request).await.problem();
+        let refused = client.run(request).await.problem();
         assert_eq!(
             (refused.status, refused.code, refused.pointer.as_deref()),
             (400, code, pointer),
@@ -141,14 +141,14 @@ async fn a_read_of_many_records_has_limits_and_names_what_is_wrong() {
 
 /// covers row 59
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_scan_with_a_delimiter_is_a_plain_one_folded_by_hand() {
-    let client = Client::levelled().await;
+async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
+    let client = Client::upgraded().await;
     let seed = fastrand::u64(..);
-    let mut random = fastrand::Rng::with_seed(seed);
-    let mut word = |longest: usize| -> String {
-        let length = random.usize(0..=longest);
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let mut word = |max_len: usize| -> String {
+        let length = rng.usize(0..=max_len);
         // `0` comes right after `/`.
-        (0..length).map(|_| ['a', '/', '0', 'ü'][random.usize(..4)]).collect()
+        (0..length).map(|_| ['a', '/', '0', 'ü'][rng.usize(..4)]).collect()
     };
     let mut keys: BTreeSet<_> = (0..300).map(|_| format!("{}a", word(6))).collect();
     keys.extend(["/".to_owned(), "a/".to_owned(), word(3) + "/"]);
@@ -165,10 +165,10 @@ async fn a_scan_with_a_delimiter_is_a_plain_one_folded_by_hand() {
         for key in pages(&client, &format!("{query}&limit=1000"))
             .await
             .iter()
-            .flat_map(|page| texts(page, "items", "key"))
+            .flat_map(|page| strings(page, "items", "key"))
         {
             match key[prefix.len()..].find(delimiter) {
-                Some(at) => prefixes.push(key[..prefix.len() + at + delimiter.len()].to_owned()),
+                Some(index) => prefixes.push(key[..prefix.len() + index + delimiter.len()].to_owned()),
                 None => items.push(key),
             }
         }
@@ -176,32 +176,35 @@ async fn a_scan_with_a_delimiter_is_a_plain_one_folded_by_hand() {
 
         let delimiter = utf8_percent_encode(delimiter, NON_ALPHANUMERIC);
         let folded = pages(&client, &format!("{query}&limit={limit}&delimiter={delimiter}")).await;
-        let all = |list, member| folded.iter().flat_map(|page| texts(page, list, member)).collect::<Vec<_>>();
-        let about = format!("seed {seed}: {query} {delimiter}");
-        assert_eq!(all("items", "key"), items, "{about}");
-        assert_eq!(all("prefixes", "prefix"), prefixes, "{about}");
+        let all = |list, field| folded.iter().flat_map(|page| strings(page, list, field)).collect::<Vec<_>>();
+        let context = format!("seed {seed}: {query} {delimiter}");
+        assert_eq!(all("items", "key"), items, "{context}");
+        assert_eq!(all("prefixes", "prefix"), prefixes, "{context}");
         let lengths = folded
             .iter()
-            .map(|page| texts(page, "items", "key").len() + texts(page, "prefixes", "prefix").len());
-        assert!(lengths.rev().skip(1).all(|length| length == limit), "{about}");
+            .map(|page| strings(page, "items", "key").len() + strings(page, "prefixes", "prefix").len());
+        assert!(lengths.rev().skip(1).all(|length| length == limit), "{context}");
     }
     // Bytes bound prefixes too, and a cursor is of one delimiter.
-    let small = client.ask("GET keys?delimiter=/&max_bytes=1").await.json();
-    assert_eq!(texts(&small, "items", "key").len() + texts(&small, "prefixes", "prefix").len(), 1);
+    let small = client.run("GET keys?delimiter=/&max_bytes=1").await.json();
+    assert_eq!(
+        strings(&small, "items", "key").len() + strings(&small, "prefixes", "prefix").len(),
+        1
+    );
     let other = format!("GET keys?cursor={}", small["cursor"].as_str().unwrap());
-    assert_eq!(client.ask(&other).await.refused(), (400, Code::InvalidCursor));
+    assert_eq!(client.run(&other).await.error(), (400, Code::InvalidCursor));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_count_is_the_number_of_items_and_has_none_that_expired() {
-    let client = Client::levelled().await;
+async fn count_matches_the_items_and_excludes_expired_records() {
+    let client = Client::upgraded().await;
     // No sweep comes by itself while this test runs.
-    let calm = kvfleet_api::admin::Settings {
+    let no_sweeps = kvfleet_api::admin::Settings {
         generation: 1,
         sweep_interval_ms: 3_600_000,
         ..Default::default()
     };
-    client.member.settings(calm).await;
+    client.member.settings(no_sweeps).await;
     let keys: Vec<_> = (0..10_500).map(|number| format!("k/{number}")).collect();
     fill(&client, &keys, "").await;
     client.put("half/b", "v").await;
@@ -211,7 +214,7 @@ async fn a_count_is_the_number_of_items_and_has_none_that_expired() {
     }
     // Whether they have been swept since makes no difference to a reader.
     for key in short {
-        client.expired(key).await;
+        client.wait_expired(key).await;
     }
     for reverse in [false, true] {
         let counted = pages(&client, &format!("count=true&reverse={reverse}")).await;
@@ -225,7 +228,7 @@ async fn a_count_is_the_number_of_items_and_has_none_that_expired() {
         "start_after=k/9998",
     ] {
         let items = pages(&client, &format!("{query}&keys_only=true&limit=1000")).await;
-        let items: usize = items.iter().map(|page| texts(page, "items", "key").len()).sum();
+        let items: usize = items.iter().map(|page| strings(page, "items", "key").len()).sum();
         assert_eq!(
             count(&pages(&client, &format!("{query}&count=true")).await),
             items as u64,
@@ -233,9 +236,9 @@ async fn a_count_is_the_number_of_items_and_has_none_that_expired() {
         );
     }
     assert_eq!(count(&pages(&client, "prefix=gone/&count=true").await), 0);
-    let folded = client.ask("GET keys?delimiter=/").await.json();
+    let folded = client.run("GET keys?delimiter=/").await.json();
     assert_eq!(
-        (texts(&folded, "prefixes", "prefix"), &folded["items"]),
+        (strings(&folded, "prefixes", "prefix"), &folded["items"]),
         (vec!["half/".into(), "k/".into()], &json!([]))
     );
 }

@@ -6,7 +6,7 @@ use super::*;
 
 /// covers rows 2, 3, 9, 10, 28, 30, 56, 78, 82, 96, 97, 99
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_record_is_written_read_and_deleted() {
+async fn record_is_written_read_and_deleted() {
     let client = Client::new().await;
     let value: Vec<u8> = (0..=255).collect();
     let put = client.call("PUT", "keys/a%2Fb?ttl=1h", &[], value.clone()).await;
@@ -15,7 +15,7 @@ async fn a_record_is_written_read_and_deleted() {
     assert_eq!(put.header("kv-revision"), Some(put.revision().to_string().as_str()));
     assert!(put.header("kv-expires").is_some());
     assert!(put.body.is_empty());
-    assert_eq!(client.used().await, (3 + 256, 1));
+    assert_eq!(client.usage().await, (3 + 256, 1));
 
     let get = client.get("a/b").await;
     assert_eq!((get.status.as_u16(), get.body.as_ref()), (200, value.as_slice()));
@@ -25,7 +25,7 @@ async fn a_record_is_written_read_and_deleted() {
     for name in ["kv-revision", "kv-node"] {
         assert_eq!(get.header(name), None, "only when asked for");
     }
-    let head = client.ask("HEAD keys/a/b").await;
+    let head = client.run("HEAD keys/a/b").await;
     assert_eq!((head.status.as_u16(), head.body.len()), (200, 0));
     assert_eq!(head.header("content-length"), Some("256"));
     assert_eq!(head.header("etag"), get.header("etag"));
@@ -34,7 +34,7 @@ async fn a_record_is_written_read_and_deleted() {
     assert_eq!(again.status, 204);
     assert!(again.revision() > put.revision());
     assert_eq!(again.header("kv-expires"), None, "without a ttl: the tenant's default, none");
-    assert_eq!(client.used().await, (3 + 2, 1));
+    assert_eq!(client.usage().await, (3 + 2, 1));
     let get = client.get("a/b").await;
     assert_eq!(get.body, "ü");
     assert_eq!(
@@ -42,19 +42,19 @@ async fn a_record_is_written_read_and_deleted() {
         (Some("text/plain"), Some("string"))
     );
 
-    let gone = client.ask("DELETE keys/a/b").await;
-    assert_eq!((gone.status.as_u16(), gone.header("kv-existed")), (204, Some("true")));
-    assert!(gone.header("kv-revision").unwrap().parse::<u64>().unwrap() > again.revision());
-    let gone = client.ask("DELETE keys/a/b").await;
-    assert_eq!((gone.status.as_u16(), gone.header("kv-existed")), (204, Some("false")));
-    assert_eq!(gone.header("kv-revision"), None);
-    assert_eq!(client.get("a/b").await.refused(), (404, Code::KeyNotFound));
-    assert_eq!(client.used().await, (0, 0));
+    let deleted = client.run("DELETE keys/a/b").await;
+    assert_eq!((deleted.status.as_u16(), deleted.header("kv-existed")), (204, Some("true")));
+    assert!(deleted.header("kv-revision").unwrap().parse::<u64>().unwrap() > again.revision());
+    let deleted = client.run("DELETE keys/a/b").await;
+    assert_eq!((deleted.status.as_u16(), deleted.header("kv-existed")), (204, Some("false")));
+    assert_eq!(deleted.header("kv-revision"), None);
+    assert_eq!(client.get("a/b").await.error(), (404, Code::KeyNotFound));
+    assert_eq!(client.usage().await, (0, 0));
 }
 
 /// covers rows 29, 79
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_record_has_an_envelope_and_other_addresses() {
+async fn record_has_an_envelope_and_alternative_urls() {
     let client = Client::new().await;
     let headers = [("content-type", "application/json"), ("kv-meta-owner", "me")];
     let put = client.call("PUT", "keys?key=../x&ttl=90", &headers, r#"{"n": 1.10}"#).await;
@@ -65,93 +65,93 @@ async fn a_record_has_an_envelope_and_other_addresses() {
         ("keys?key=../x", &[("accept", "text/html, application/vnd.kv.item+json; q=0.9")]),
         ("keys/Li4veA?key_encoding=base64url&view=item", &[]),
     ] {
-        let answer = client.call("GET", path, headers, "").await;
-        assert_eq!(answer.header("content-type"), Some("application/vnd.kv.item+json"), "{path}");
-        let item = answer.json();
-        for (member, wanted) in [
+        let response = client.call("GET", path, headers, "").await;
+        assert_eq!(response.header("content-type"), Some("application/vnd.kv.item+json"), "{path}");
+        let item = response.json();
+        for (field, expected) in [
             ("key", serde_json::json!("../x")),
             ("kind", serde_json::json!("json")),
             ("value", serde_json::json!({"n": 1.10})),
             ("meta", serde_json::json!({"owner": "me"})),
         ] {
-            assert_eq!(item[member], wanted, "{path}");
+            assert_eq!(item[field], expected, "{path}");
         }
         assert_eq!(item["revision"], item["create_revision"]);
         assert_eq!(item["created_at"], item["updated_at"]);
         assert!((85..=90).contains(&item["ttl_seconds"].as_u64().unwrap()), "{item}");
     }
-    let get = client.ask("GET keys?key=../x").await;
+    let get = client.run("GET keys?key=../x").await;
     assert_eq!(get.body, r#"{"n": 1.10}"#);
     assert_eq!(get.header("kv-meta-owner"), Some("me"));
-    assert_eq!(client.ask("HEAD keys?key=../x").await.status, 200);
-    assert_eq!(client.ask("DELETE keys?key=../x").await.header("kv-existed"), Some("true"));
+    assert_eq!(client.run("HEAD keys?key=../x").await.status, 200);
+    assert_eq!(client.run("DELETE keys?key=../x").await.header("kv-existed"), Some("true"));
 }
 
 /// covers row 120
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn conditions_are_kept() {
+async fn preconditions_are_enforced() {
     let client = Client::new().await;
-    let on = async |method: &str, name: &str, value: &str| {
+    let send = async |method: &str, name: &str, value: &str| {
         let body = if method == "PUT" { "1" } else { "" };
         client.call(method, "keys/a", &[(name, value)], body).await
     };
-    let current = |missed: Answer| {
-        assert_eq!(missed.refused(), (412, Code::PreconditionFailed));
-        missed.problem().current_revision
+    let current = |failed: TestResponse| {
+        assert_eq!(failed.error(), (412, Code::PreconditionFailed));
+        failed.problem().current_revision
     };
-    assert_eq!(current(on("PUT", "if-match", "*").await), Some(0));
-    let first = on("PUT", "if-none-match", "*").await;
+    assert_eq!(current(send("PUT", "if-match", "*").await), Some(0));
+    let first = send("PUT", "if-none-match", "*").await;
     assert_eq!(first.status, 201);
-    assert_eq!(current(on("PUT", "kv-if-revision", "0").await), Some(first.revision()));
+    assert_eq!(current(send("PUT", "kv-if-revision", "0").await), Some(first.revision()));
 
     let old = first.header("etag").unwrap();
-    current(on("PUT", "if-match", &format!("W/{old}")).await);
-    let second = on("PUT", "if-match", old).await;
+    current(send("PUT", "if-match", &format!("W/{old}")).await);
+    let second = send("PUT", "if-match", old).await;
     assert_eq!(second.status, 204);
-    let stale = current(on("PUT", "if-match", old).await);
+    let stale = current(send("PUT", "if-match", old).await);
     assert_eq!(stale, Some(second.revision()), "it is stale now");
-    let third = on("PUT", "kv-if-revision", &second.revision().to_string()).await;
+    let third = send("PUT", "kv-if-revision", &second.revision().to_string()).await;
     assert_eq!(third.status, 204);
-    current(on("DELETE", "if-match", old).await);
+    current(send("DELETE", "if-match", old).await);
 
     let tag = third.header("etag").unwrap();
-    let unchanged = on("GET", "if-none-match", tag).await;
+    let unchanged = send("GET", "if-none-match", tag).await;
     assert_eq!((unchanged.status.as_u16(), unchanged.body.len()), (304, 0));
     assert_eq!(unchanged.header("etag"), Some(tag));
-    assert_eq!(on("GET", "if-none-match", "\"1\"").await.status, 200);
-    assert_eq!(on("GET", "if-match", tag).await.status, 200);
-    assert_eq!(current(on("GET", "if-match", "\"1\"").await), Some(third.revision()));
-    assert_eq!(on("DELETE", "if-match", tag).await.status, 204);
-    assert_eq!(current(on("GET", "if-match", tag).await), Some(0));
-    current(on("DELETE", "kv-if-revision", "7").await);
+    assert_eq!(send("GET", "if-none-match", "\"1\"").await.status, 200);
+    assert_eq!(send("GET", "if-match", tag).await.status, 200);
+    assert_eq!(current(send("GET", "if-match", "\"1\"").await), Some(third.revision()));
+    assert_eq!(send("DELETE", "if-match", tag).await.status, 204);
+    assert_eq!(current(send("GET", "if-match", tag).await), Some(0));
+    current(send("DELETE", "kv-if-revision", "7").await);
 }
 
 /// covers rows 12, 35
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_record_ends() {
+async fn record_expires() {
     let limits = TenantLimits {
         ttl_default_ms: Some(3_600_000),
         ttl_max_ms: Some(7_200_000),
         ..TenantLimits::default()
     };
-    let client = Client::with(limits).await;
+    let client = Client::with_limits(limits).await;
     assert!(client.put("kept", "1").await.header("kv-expires").is_some(), "by default");
     assert_eq!(client.put("brief?ttl=1s", "1").await.status, 201);
     assert_eq!(client.get("brief").await.status, 200);
-    client.expired("brief").await;
+    client.wait_expired("brief").await;
     // From that moment it is absent for everything.
-    let scan = client.ask("GET keys?keys_only=true").await.json();
+    let scan = client.run("GET keys?keys_only=true").await.json();
     assert_eq!(scan["items"].as_array().unwrap().len(), 1);
-    assert_eq!(client.used().await.1, 1);
+    assert_eq!(client.usage().await.1, 1);
     assert_eq!(client.call("PUT", "keys/brief", &[("if-none-match", "*")], "2").await.status, 201);
     for query in ["ttl=3h", "ttl=0", "ttl=500ms", "expires_at=2100-01-01T00:00:00Z"] {
-        let refused = client.put(&format!("b?{query}"), "1").await.refused();
+        let refused = client.put(&format!("b?{query}"), "1").await.error();
         assert_eq!(refused, (400, Code::InvalidTtl), "{query}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_caller_may_ask_for_details_and_for_a_local_read() {
+async fn client_can_request_details_and_a_local_read() {
     let client = Client::new().await;
     let put = client.call("PUT", "keys/a", &[("prefer", "return=minimal, kv-details")], "1").await;
     assert_eq!(put.header("kv-node"), Some("m0"));
@@ -171,63 +171,67 @@ async fn a_caller_may_ask_for_details_and_for_a_local_read() {
 
 /// covers row 69
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_read_says_how_fresh_it_must_be() {
+async fn every_read_honors_consistency_and_min_revision() {
     let client = Client::new().await;
     let put = client.put("a", "1").await;
     let revision = put.revision();
-    let shown = revision.to_string();
+    let revision_text = revision.to_string();
     for mode in ["linearizable", "leader", "bounded", "any", "bounded&max_staleness=1h"] {
         for resource in ["keys/a?", "keys?prefix=a&", "usage?"] {
             let local = mode.starts_with("bounded") || mode == "any";
             let path = format!("{resource}consistency={mode}&min_revision={revision}");
-            let answer = client.ask(&format!("GET {path}")).await;
-            assert_eq!(answer.status, 200, "{path}: {:?}", answer.body);
+            let response = client.run(&format!("GET {path}")).await;
+            assert_eq!(response.status, 200, "{path}: {:?}", response.body);
             // A group of one is never behind itself.
-            for (name, told) in [("kv-staleness-ms", "0"), ("kv-node", "m0"), ("kv-revision", shown.as_str())] {
-                assert_eq!(answer.header(name), local.then_some(told), "{path}");
+            for (name, value) in [("kv-staleness-ms", "0"), ("kv-node", "m0"), ("kv-revision", revision_text.as_str())] {
+                assert_eq!(response.header(name), local.then_some(value), "{path}");
             }
         }
-        let head = client.ask(&format!("HEAD keys/a?consistency={mode}")).await;
+        let head = client.run(&format!("HEAD keys/a?consistency={mode}")).await;
         assert_eq!((head.status, head.revision()), (StatusCode::OK, revision));
         let missing = client.get(&format!("b?consistency={mode}")).await;
-        assert_eq!(missing.refused(), (404, Code::KeyNotFound));
-        assert_eq!(missing.header("kv-revision"), Some(shown.as_str()), "absent as of this revision");
-        let begun = Instant::now();
+        assert_eq!(missing.error(), (404, Code::KeyNotFound));
+        assert_eq!(
+            missing.header("kv-revision"),
+            Some(revision_text.as_str()),
+            "absent as of this revision"
+        );
+        let started = Instant::now();
         let future = format!("keys/a?consistency={mode}&min_revision={}", revision + 1);
         let future = client.call("GET", &future, &[("kv-timeout", "200ms")], "").await;
         assert_eq!(future.header("retry-after"), Some("1"));
-        assert_eq!(future.refused(), (503, Code::TooStale), "{mode}");
+        assert_eq!(future.error(), (503, Code::TooStale), "{mode}");
         let problem = future.problem();
         assert!(problem.retryable, "{mode}");
         assert!(problem.detail.contains(&format!("revision {revision}")), "{}", problem.detail);
-        assert!(begun.elapsed() >= Duration::from_millis(200));
+        assert!(started.elapsed() >= Duration::from_millis(200));
     }
 
     // What no write will have for long is refused at once, whatever the deadline.
-    let begun = Instant::now();
+    let started = Instant::now();
     let far = "keys/a?consistency=any&min_revision=99999999999";
     let far = client.call("GET", far, &[("kv-timeout", "20s")], "").await;
-    assert_eq!((far.refused(), far.header("retry-after")), ((503, Code::TooStale), Some("1")));
+    assert_eq!((far.error(), far.header("retry-after")), ((503, Code::TooStale), Some("1")));
     assert!(far.problem().detail.contains("too far ahead"), "{}", far.problem().detail);
-    assert!(begun.elapsed() < Duration::from_secs(20), "the request waited for its deadline");
-    crate::time_limit::check("rejection of a revision far ahead", begun.elapsed(), Duration::from_secs(10));
+    assert!(started.elapsed() < Duration::from_secs(20), "the request waited for its deadline");
+    crate::time_limit::check("rejection of a revision far ahead", started.elapsed(), Duration::from_secs(10));
 
     // Who asks for a revision that is on its way gets it when it comes.
     let next = format!("a?consistency=any&min_revision={}", revision + 1);
-    let (answer, put) = tokio::join!(client.get(&next), client.put("a", "2"));
+    let (response, put) = tokio::join!(client.get(&next), client.put("a", "2"));
     assert_eq!(put.revision(), revision + 1);
-    assert_eq!((answer.status, answer.body.as_ref()), (StatusCode::OK, &b"2"[..]));
+    assert_eq!((response.status, response.body.as_ref()), (StatusCode::OK, &b"2"[..]));
 }
 
 /// covers row 106
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_may_wait_for_every_member() {
+async fn write_accepts_ack_quorum_and_ack_all() {
     let client = Client::new().await;
     for ack in ["quorum", "all"] {
         let [put, delete] = ["PUT", "DELETE"].map(|method| format!("{method} keys/a?ack={ack}"));
-        assert_eq!(client.ask(&put).await.status, 201, "{ack}");
-        assert_eq!(client.ask(&put).await.status, 204, "{ack}");
-        assert_eq!(client.ask(&delete).await.header("kv-existed"), Some("true"), "{ack}");
-        assert_eq!(client.ask(&delete).await.header("kv-existed"), Some("false"), "{ack}");
+        assert_eq!(client.run(&put).await.status, 201, "{ack}");
+        assert_eq!(client.run(&put).await.status, 204, "{ack}");
+        assert_eq!(client.run(&delete).await.header("kv-existed"), Some("true"), "{ack}");
+        assert_eq!(client.run(&delete).await.header("kv-existed"), Some("false"), "{ack}");
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{
-    server::{Served, rest},
+    server::{TestServer, read_to_close},
     *,
 };
 
@@ -11,7 +11,7 @@ const ITEM: &str = "application/vnd.kv.item+json";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn vary_names_the_headers_that_select_the_body() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     client
         .call("PUT", "keys/a", &[("content-type", "text/plain")], "a".repeat(2_000))
         .await;
@@ -26,8 +26,8 @@ async fn vary_names_the_headers_that_select_the_body() {
     ] {
         for header in [("x", "x"), ("accept-encoding", "gzip"), ("accept", ITEM)] {
             for method in ["GET", "HEAD"] {
-                let answer = client.call(method, path, &[header], "").await;
-                let vary: Vec<_> = answer.headers.get_all("vary").iter().collect();
+                let response = client.call(method, path, &[header], "").await;
+                let vary: Vec<_> = response.headers.get_all("vary").iter().collect();
                 assert_eq!(vary, [expected], "{method} {path} {header:?}");
             }
         }
@@ -55,14 +55,14 @@ async fn accept_selects_value_or_envelope_by_weight() {
         ("application/json", "text/plain"),
         ("*/*", "text/plain"),
     ] {
-        let answer = client.call("GET", "keys/a", &[("accept", &accept.replace("ITEM", ITEM))], "").await;
-        assert_eq!(answer.header("content-type"), Some(expected), "{accept}");
+        let response = client.call("GET", "keys/a", &[("accept", &accept.replace("ITEM", ITEM))], "").await;
+        assert_eq!(response.header("content-type"), Some(expected), "{accept}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accept_selects_the_format_of_the_feed_by_weight() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let (json, lines, events) = ("application/json", "application/x-ndjson", "text/event-stream");
     for (accept, expected) in [
         ("text/event-stream;q=0, application/json", json),
@@ -73,8 +73,8 @@ async fn accept_selects_the_format_of_the_feed_by_weight() {
         ("application/x-ndjson, */*", lines),
         ("*/*", json),
     ] {
-        let answer = client.call("HEAD", "changes", &[("accept", accept)], "").await;
-        assert!(answer.header("content-type").unwrap().starts_with(expected), "{accept}");
+        let response = client.call("HEAD", "changes", &[("accept", accept)], "").await;
+        assert!(response.header("content-type").unwrap().starts_with(expected), "{accept}");
     }
 }
 
@@ -90,7 +90,7 @@ async fn swagger_files_obey_accept_encoding() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_browser_does_not_execute_a_stored_value() {
+async fn browser_does_not_execute_a_stored_value() {
     let client = Client::new().await;
     for (media, is_sandboxed) in [
         ("text/html", true),
@@ -112,7 +112,7 @@ async fn a_browser_does_not_execute_a_stored_value() {
     }
 }
 
-pub(super) async fn check_many_metadata_entries(served: &Served) {
+pub(super) async fn check_many_metadata_entries(server: &TestServer) {
     // With these a response has all its optional headers.
     let optional = "prefer: kv-details\r\naccept-encoding: gzip\r\n";
     for (count, media, headers, is_omitted) in [
@@ -123,19 +123,24 @@ pub(super) async fn check_many_metadata_entries(served: &Served) {
     ] {
         let meta: serde_json::Map<_, _> = (0..count).map(|number| (format!("m{number}"), json!("1"))).collect();
         let put = json!({"op": "put", "key": "meta", "value": "v".repeat(2_000), "content_type": media, "meta": meta});
-        assert_eq!(served.client.post("batch", json!({"ops": [put]})).await.status, 200);
+        assert_eq!(server.client.post("batch", json!({"ops": [put]})).await.status, 200);
         for method in ["GET", "HEAD"] {
-            let response = rest(&mut served.begin(method, "meta", &format!("connection: close\r\n{headers}")).await).await;
+            let response = read_to_close(
+                &mut server
+                    .start_request(method, "meta", &format!("connection: close\r\n{headers}"))
+                    .await,
+            )
+            .await;
             let (head, _) = response.split_once("\r\n\r\n").unwrap();
             assert!(head.lines().count() < 100, "{count}: {head}");
             assert_eq!(head.matches("kv-meta-").count(), if is_omitted { 0 } else { count }, "{head}");
             assert_eq!(head.contains(&format!("kv-metadata-omitted: {count}")), is_omitted, "{head}");
         }
-        assert_eq!(served.client.ask("GET keys/meta?view=item").await.json()["meta"], json!(meta));
+        assert_eq!(server.client.run("GET keys/meta?view=item").await.json()["meta"], json!(meta));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_response_stays_below_100_headers() {
-    check_many_metadata_entries(&Served::of(Client::levelled().await).await).await;
+async fn response_stays_below_100_headers() {
+    check_many_metadata_entries(&TestServer::for_client(Client::upgraded().await).await).await;
 }

@@ -9,14 +9,14 @@ fn keys(page: &Value) -> Vec<&str> {
 
 /// covers rows 59, 123
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_range_is_read_page_by_page_in_bytewise_order() {
+async fn range_is_paginated_in_bytewise_order() {
     let client = Client::new().await;
     for key in ["b", "a/2", "a/10", "a/1", "a%2Fz", "A", "%C3%BC", "a/"] {
         let path = format!("keys/{key}");
         let put = client.call("PUT", &path, &[("content-type", "text/plain")], "v");
         assert_eq!(put.await.status, 201);
     }
-    let scan = async |query: &str| client.ask(&format!("GET keys?{query}")).await.json();
+    let scan = async |query: &str| client.run(&format!("GET keys?{query}")).await.json();
     assert_eq!(keys(&scan("").await), ["A", "a/", "a/1", "a/10", "a/2", "a/z", "b", "ü"]);
     assert_eq!(keys(&scan("prefix=a/").await), ["a/", "a/1", "a/10", "a/2", "a/z"]);
     assert_eq!(keys(&scan("start=a/10&end=b").await), ["a/10", "a/2", "a/z"]);
@@ -35,16 +35,16 @@ async fn a_range_is_read_page_by_page_in_bytewise_order() {
                 None => break,
             }
         }
-        let mut wanted = ["a/", "a/1", "a/10", "a/2", "a/z"];
+        let mut expected = ["a/", "a/1", "a/10", "a/2", "a/z"];
         if reverse {
-            wanted.reverse();
+            expected.reverse();
         }
-        assert_eq!(all, wanted);
+        assert_eq!(all, expected);
     }
     let page = scan("limit=1").await;
     let first = &page["items"][0];
     assert_eq!((first["value"].as_str(), first["kind"].as_str()), (Some("v"), Some("string")));
-    assert_eq!(page["revision"].as_u64(), Some(client.member.app.latest().revision()));
+    assert_eq!(page["revision"].as_u64(), Some(client.member.app.latest_view().revision()));
     let short = scan("limit=1&keys_only=true").await;
     assert_eq!((short["items"][0].get("value"), short["items"][0].get("meta")), (None, None));
     assert!(short["items"][0]["revision"].as_u64().is_some());
@@ -52,10 +52,10 @@ async fn a_range_is_read_page_by_page_in_bytewise_order() {
     assert_eq!(keys(&scan("max_bytes=1").await), ["A"]);
 
     let cursor = page["cursor"].as_str().unwrap();
-    let refused = async |query: &str| client.ask(&format!("GET keys?{query}")).await.limited();
-    let foreign = (400, Code::InvalidCursor, None);
-    assert_eq!(refused(&format!("prefix=b&cursor={cursor}")).await, foreign);
-    assert_eq!(refused("cursor=nonsense").await, foreign);
+    let refused = async |query: &str| client.run(&format!("GET keys?{query}")).await.limit_error();
+    let bad_cursor = (400, Code::InvalidCursor, None);
+    assert_eq!(refused(&format!("prefix=b&cursor={cursor}")).await, bad_cursor);
+    assert_eq!(refused("cursor=nonsense").await, bad_cursor);
     assert_eq!(refused("limit=1001").await, (400, Code::InvalidParameter, Some(1_000)));
     for query in [
         "limit=0",
@@ -78,7 +78,7 @@ async fn a_range_is_read_page_by_page_in_bytewise_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_clusters_page_is_the_default() {
+async fn cluster_settings_set_page_size_and_max_timeout() {
     let client = Client::new().await;
     for key in ["a", "b", "c"] {
         client.put(key, "1").await;
@@ -91,10 +91,13 @@ async fn the_clusters_page_is_the_default() {
         ..Default::default()
     };
     client.member.settings(settings).await;
-    assert_eq!(keys(&client.ask("GET keys").await.json()), ["a", "b"]);
-    let within = async |timeout: &str| client.call("GET", "keys/a", &[("kv-timeout", timeout)], "").await;
-    assert_eq!(within("2001ms").await.limited(), (400, Code::InvalidParameter, Some(2_000)));
-    assert_eq!(within("2s").await.status, 200);
+    assert_eq!(keys(&client.run("GET keys").await.json()), ["a", "b"]);
+    let with_timeout = async |timeout: &str| client.call("GET", "keys/a", &[("kv-timeout", timeout)], "").await;
+    assert_eq!(
+        with_timeout("2001ms").await.limit_error(),
+        (400, Code::InvalidParameter, Some(2_000))
+    );
+    assert_eq!(with_timeout("2s").await.status, 200);
 }
 
 /// A control character is one byte in a value and six in JSON.
@@ -111,7 +114,7 @@ async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limi
         );
         assert_eq!(put.await.status, 201);
     }
-    let scan = async |query: &str| client.ask(&format!("GET keys?{query}")).await;
+    let scan = async |query: &str| client.run(&format!("GET keys?{query}")).await;
     let (mut pages, mut query) = (Vec::new(), "max_bytes=8000000".to_owned());
     loop {
         let page = scan(&query).await;
@@ -125,7 +128,7 @@ async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limi
     assert_eq!(keys(&scan("max_bytes=1600006").await.json()), ["a", "b"]);
     assert_eq!(keys(&scan("max_bytes=1600005").await.json()), ["a"]);
     assert_eq!(keys(&scan("max_bytes=4&keys_only=true").await.json()), ["a", "b", "c", "d"]);
-    let head = client.ask("HEAD keys?limit=3").await;
+    let head = client.run("HEAD keys?limit=3").await;
     let length: usize = head.header("content-length").unwrap().parse().unwrap();
     assert_eq!((length, head.body.len()), (scan("limit=3").await.body.len(), 0));
 }

@@ -9,14 +9,14 @@ const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
 /// What a refusal must not move: the revision, and what the tenant uses, tombstones too.
 async fn state(client: &Client) -> (u64, Value) {
-    let revision = client.member.app.latest().revision();
-    (revision, client.ask("GET usage").await.json())
+    let revision = client.member.app.latest_view().revision();
+    (revision, client.run("GET usage").await.json())
 }
 
 /// covers rows 98, 100
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_writer_wins_in_every_call() {
-    let client = Client::levelled().await;
+async fn last_writer_wins_on_every_route() {
+    let client = Client::upgraded().await;
     let json_body = &[("content-type", "application/json")];
     let typed = client.call("PUT", "keys/a?timestamp=2000", json_body, r#"{"n":1}"#).await;
     assert_eq!(typed.status, 201, "{:?}", typed.body);
@@ -24,8 +24,8 @@ async fn the_last_writer_wins_in_every_call() {
     client
         .post("lists/l?timestamp=1970-01-01T00:00:02Z", json!({"op": "push", "values": ["x"]}))
         .await;
-    let gone = client.ask("DELETE keys/gone?timestamp=2000").await;
-    assert_eq!((gone.status.as_u16(), gone.header("kv-existed")), (204, Some("false")));
+    let deleted = client.run("DELETE keys/gone?timestamp=2000").await;
+    assert_eq!((deleted.status.as_u16(), deleted.header("kv-existed")), (204, Some("false")));
     let before = state(&client).await;
     assert_eq!(before.1["tombstones"]["used"], 48);
 
@@ -45,8 +45,8 @@ async fn the_last_writer_wins_in_every_call() {
         ("POST", "lists/l?timestamp=1999", json_body, r#"{"op":"push","values":["y"]}"#),
         ("POST", "lists/l?timestamp=1999", json_body, r#"{"op":"pop"}"#),
     ] {
-        let answer = client.call(method, path, headers, body).await;
-        let problem = answer.problem();
+        let response = client.call(method, path, headers, body).await;
+        let problem = response.problem();
         let found = (problem.status, problem.code, problem.current_timestamp, problem.pointer.as_deref());
         assert_eq!(
             found,
@@ -66,29 +66,29 @@ async fn the_last_writer_wins_in_every_call() {
 
     // An equal one and a later one are taken, and the envelope shows it.
     for timestamp in [2_000, 2_001] {
-        let answer = client
+        let response = client
             .call("PATCH", &format!("keys/a?timestamp={timestamp}"), merge, r#"{"n":2}"#)
             .await;
-        assert_eq!(answer.status, 200, "{:?}", answer.body);
+        assert_eq!(response.status, 200, "{:?}", response.body);
     }
     assert_eq!(
-        client.ask("GET keys/a?view=item").await.json()["timestamp"],
+        client.run("GET keys/a?view=item").await.json()["timestamp"],
         "1970-01-01T00:00:02.001Z"
     );
-    assert_eq!(client.ask("DELETE keys/a?timestamp=3000").await.header("kv-existed"), Some("true"));
-    assert_eq!(client.ask("PUT keys/a?timestamp=2999").await.refused(), (409, Code::StaleTimestamp));
+    assert_eq!(client.run("DELETE keys/a?timestamp=3000").await.header("kv-existed"), Some("true"));
+    assert_eq!(client.run("PUT keys/a?timestamp=2999").await.error(), (409, Code::StaleTimestamp));
     assert_eq!(client.put("a", "plain").await.status, 201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn operations_of_a_batch_and_lines_of_an_import_have_their_own() {
-    let client = Client::levelled().await;
-    client.ask("PUT keys/a?timestamp=2000").await;
+async fn batch_operations_and_import_lines_have_their_own_timestamps() {
+    let client = Client::upgraded().await;
+    client.run("PUT keys/a?timestamp=2000").await;
     let before = state(&client).await;
-    let late = json!([{"op": "put", "key": "b", "value": "1", "timestamp": "2000"}, {"op": "delete", "key": "a", "timestamp": 1999}]);
+    let ops = json!([{"op": "put", "key": "b", "value": "1", "timestamp": "2000"}, {"op": "delete", "key": "a", "timestamp": 1999}]);
     for (path, body, pointer) in [
-        ("batch", json!({"ops": late}), "/ops/1"),
-        ("txn", json!({"if": [{"key": "a", "exists": false}], "else": late}), "/else/1"),
+        ("batch", json!({"ops": ops}), "/ops/1"),
+        ("txn", json!({"if": [{"key": "a", "exists": false}], "else": ops}), "/else/1"),
     ] {
         let problem = client.post(path, body).await.problem();
         let found = (problem.status, problem.code, problem.current_timestamp, problem.pointer.as_deref());
@@ -104,48 +104,48 @@ async fn operations_of_a_batch_and_lines_of_an_import_have_their_own() {
         .post("keys?timestamp=1", json!({"key": "b", "value": 1, "timestamp": 1}))
         .await;
     assert_eq!(
-        (twice.refused(), twice.problem().pointer.as_deref()),
+        (twice.error(), twice.problem().pointer.as_deref()),
         ((400, Code::InvalidParameter), Some("timestamp"))
     );
     assert_eq!(state(&client).await, before);
-    let each = client.post("batch", json!({"atomic": false, "ops": late})).await;
+    let partial = client.post("batch", json!({"atomic": false, "ops": ops})).await;
     assert_eq!(
-        (each.status.as_u16(), &each.json()["results"][1]["code"]),
+        (partial.status.as_u16(), &partial.json()["results"][1]["code"]),
         (207, &json!("stale-timestamp"))
     );
 
     // What is exported has them, so an import of it undoes nothing that was written since.
-    let exported = client.ask("GET export").await.body;
+    let exported = client.run("GET export").await.body;
     client.call("PUT", "keys/a?timestamp=3000", &[], "since").await;
     let imported = client.call("POST", "import", LINES, exported.clone()).await.json();
     assert_eq!((&imported["imported"], &imported["skipped"]), (&json!(1), &json!(1)));
     assert_eq!(client.get("a").await.body, "since");
-    let other = client.other().await;
+    let other = client.other_tenant().await;
     assert_eq!(other.call("POST", "import?on_conflict=fail", LINES, exported).await.status, 200);
-    assert_eq!(other.ask("PUT keys/a?timestamp=1999").await.refused(), (409, Code::StaleTimestamp));
+    assert_eq!(other.run("PUT keys/a?timestamp=1999").await.error(), (409, Code::StaleTimestamp));
 }
 
 /// The leader does that by itself.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_tenant_leaves_no_tombstones() {
-    let client = Client::levelled().await;
-    client.ask("DELETE keys/a?timestamp=2000").await;
-    let status = client.member.app.latest().tenant_status("acme").unwrap();
+async fn deleted_tenant_leaves_no_tombstones() {
+    let client = Client::upgraded().await;
+    client.run("DELETE keys/a?timestamp=2000").await;
+    let status = client.member.app.latest_view().tenant_status("acme").unwrap();
     let tenant = TenantId(status.id);
-    assert!(client.member.app.latest().tombstone_bytes(tenant) > 0);
+    assert!(client.member.app.latest_view().tombstone_bytes(tenant) > 0);
     let (name, uid) = ("acme".to_owned(), status.config.uid);
     client.member.command(Command::DeleteTenant { name, uid }).await;
-    let gone = async {
-        while client.member.app.latest().tombstone_bytes(tenant) > 0 {
+    let reaped = async {
+        while client.member.app.latest_view().tombstone_bytes(tenant) > 0 {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(LIMIT, gone).await.unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, reaped).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
-    let client = Client::levelled().await;
+    let client = Client::upgraded().await;
     let before = state(&client).await;
     let json_body = &[("content-type", "application/json")];
     for seconds in ["1798000000", "946684800", "1798000000.25"] {
@@ -163,9 +163,9 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
             ("GET", "changes?timeout=0s&since_time=T", json_body, ""),
         ] {
             let (path, body) = (path.replace('T', seconds), body.replace('T', seconds));
-            let answer = client.call(method, &path, headers, body.clone()).await;
-            assert_eq!(answer.status, 400, "{method} {path} {body}");
-            let detail = answer.problem().detail;
+            let response = client.call(method, &path, headers, body.clone()).await;
+            assert_eq!(response.status, 400, "{method} {path} {body}");
+            let detail = response.problem().detail;
             assert!(detail.contains("Unix milliseconds, not seconds"), "{method} {path}: {detail}");
         }
     }
@@ -174,11 +174,11 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
 
 /// A release accepted Unix seconds, so stored records may have a timestamp in January 1970.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_export_with_a_timestamp_of_1970_is_imported() {
-    let client = Client::levelled().await;
-    assert_eq!(client.ask("PUT keys/a?timestamp=1970-01-21T19:26:40Z").await.status, 201);
-    let (exported, other) = (client.ask("GET export").await.body, client.other().await);
+async fn export_with_a_1970_timestamp_is_imported() {
+    let client = Client::upgraded().await;
+    assert_eq!(client.run("PUT keys/a?timestamp=1970-01-21T19:26:40Z").await.status, 201);
+    let (exported, other) = (client.run("GET export").await.body, client.other_tenant().await);
     assert_eq!(other.call("POST", "import", LINES, exported).await.json()["imported"], 1);
-    let stale = other.ask("PUT keys/a?timestamp=1").await.problem();
+    let stale = other.run("PUT keys/a?timestamp=1").await.problem();
     assert_eq!(stale.current_timestamp, Some(1_798_000_000));
 }

@@ -8,46 +8,46 @@ const A: TenantId = TenantId(1);
 const B: TenantId = TenantId(2);
 const C: TenantId = TenantId(3);
 
-fn soon() -> Instant {
+fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
 /// All that a tenant gets in pieces of one.
-fn fill(shares: &Arc<Shares>, tenant: TenantId) -> Vec<Share> {
-    std::iter::from_fn(|| shares.try_take(tenant, 1)).collect()
+fn fill(pool: &Arc<SharePool>, tenant: TenantId) -> Vec<Share> {
+    std::iter::from_fn(|| pool.try_acquire(tenant, 1)).collect()
 }
 
 #[tokio::test]
-async fn each_of_k_greedy_tenants_leaves_as_much_as_it_has() {
-    let shares = Shares::new(120);
-    let first = fill(&shares, A);
+async fn greedy_tenant_leaves_as_much_free_as_it_holds() {
+    let pool = SharePool::new(120);
+    let first = fill(&pool, A);
     assert_eq!(first.len(), 60, "alone: half");
-    let second = fill(&shares, B);
+    let second = fill(&pool, B);
     assert_eq!(second.len(), 30, "half of what is left");
-    assert!(shares.try_take(C, 15).is_some(), "a newcomer finds room at once");
-    assert!(shares.try_take(A, 1).is_none());
+    assert!(pool.try_acquire(C, 15).is_some(), "a newcomer finds room at once");
+    assert!(pool.try_acquire(A, 1).is_none());
     drop(first);
     // 90 are free, and B has 30 of 120: it may have a half again.
-    assert_eq!(fill(&shares, B).len(), 30);
+    assert_eq!(fill(&pool, B).len(), 30);
     drop(second);
-    assert_eq!(shares.held(), 0);
-    assert!(shares.state().accounts.is_empty(), "nothing is kept of tenants that are gone");
-    assert!(shares.try_take(A, 120).is_some(), "one request may be as large as all of it");
-    assert!(shares.try_take(A, 121).is_none());
+    assert_eq!(pool.held(), 0);
+    assert!(pool.state().accounts.is_empty(), "nothing is kept of tenants that are gone");
+    assert!(pool.try_acquire(A, 120).is_some(), "one request may be as large as all of it");
+    assert!(pool.try_acquire(A, 121).is_none());
 }
 
 #[tokio::test]
 async fn no_tenant_waits_behind_another() {
-    let shares = Shares::new(100);
-    let mut held_by_a = fill(&shares, A);
-    let waiting_a: Vec<_> = (0..3).map(|_| shares.take(A, 10, soon())).collect();
+    let pool = SharePool::new(100);
+    let mut held_by_a = fill(&pool, A);
+    let waiting_a: Vec<_> = (0..3).map(|_| pool.acquire(A, 10, deadline())).collect();
     let mut waiting_a = futures::future::join_all(waiting_a).boxed();
     assert!(waiting_a.as_mut().now_or_never().is_none(), "A is at its threshold");
-    assert!(shares.take(B, 20, soon()).now_or_never().is_some(), "B is not");
+    assert!(pool.acquire(B, 20, deadline()).now_or_never().is_some(), "B is not");
 
     // Both wait; what comes back is given in turn.
-    let large = shares.try_take(B, 25).unwrap();
-    let mut waiting_b = shares.take(B, 30, soon()).boxed();
+    let large = pool.try_acquire(B, 25).unwrap();
+    let mut waiting_b = pool.acquire(B, 30, deadline()).boxed();
     assert!(waiting_b.as_mut().now_or_never().is_none());
     held_by_a.truncate(20);
     assert!(waiting_b.as_mut().now_or_never().is_none());
@@ -59,38 +59,38 @@ async fn no_tenant_waits_behind_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_in_vain_is_refused_and_leaves_nothing_behind() {
-    let shares = Shares::new(10);
-    let five = shares.try_take(A, 5).unwrap();
-    let begun = Instant::now();
+async fn timed_out_or_canceled_waiter_leaks_nothing() {
+    let pool = SharePool::new(10);
+    let five = pool.try_acquire(A, 5).unwrap();
+    let started = Instant::now();
     let wait = Duration::from_millis(500);
-    assert!(shares.take(A, 6, begun + wait).await.is_err());
-    assert_eq!(begun.elapsed(), wait);
-    let mut large = shares.take(A, 6, soon()).boxed();
+    assert!(pool.acquire(A, 6, started + wait).await.is_err());
+    assert_eq!(started.elapsed(), wait);
+    let mut large = pool.acquire(A, 6, deadline()).boxed();
     assert!(large.as_mut().now_or_never().is_none());
-    let mut small = shares.take(A, 1, soon()).boxed();
+    let mut small = pool.acquire(A, 1, deadline()).boxed();
     assert!(small.as_mut().now_or_never().is_none(), "behind the larger one of the same tenant");
     drop(five);
     assert!(large.now_or_never().unwrap().is_ok());
     // Given up after it was granted, before it looked.
     drop(small);
-    assert_eq!(shares.held(), 0);
-    let state = shares.state();
-    assert!(state.accounts.is_empty() && state.turns.is_empty());
+    assert_eq!(pool.held(), 0);
+    let state = pool.state();
+    assert!(state.accounts.is_empty() && state.round_robin.is_empty());
 }
 
 #[tokio::test]
-async fn what_is_half_grown_gets_done_one_after_the_other() {
-    let shares = Shares::new(100);
+async fn partly_grown_shares_do_not_deadlock() {
+    let pool = SharePool::new(100);
     // Ten bodies of 20 of one tenant: each has 5, and the threshold is reached.
-    let mut bodies: Vec<Share> = (0..10).map(|_| shares.try_take(A, 5).unwrap()).collect();
-    assert!(shares.take(A, 1, soon()).now_or_never().is_none(), "nothing new begins");
+    let mut bodies: Vec<Share> = (0..10).map(|_| pool.try_acquire(A, 5).unwrap()).collect();
+    assert!(pool.acquire(A, 1, deadline()).now_or_never().is_none(), "nothing new begins");
     let order = Arc::new(Mutex::new(Vec::new()));
     let growing = bodies.drain(..).enumerate().map(|(number, mut body)| {
         let order = Arc::clone(&order);
         async move {
             for size in 6..=20 {
-                body.grow(size, soon()).await.unwrap();
+                body.grow(size, deadline()).await.unwrap();
                 tokio::task::yield_now().await;
             }
             order.lock().unwrap().push(number);
@@ -99,19 +99,19 @@ async fn what_is_half_grown_gets_done_one_after_the_other() {
     futures::future::join_all(growing).await;
     assert_eq!(order.lock().unwrap().len(), 10);
     assert_eq!(order.lock().unwrap()[0], 0, "the oldest goes ahead");
-    assert_eq!(shares.held(), 0);
+    assert_eq!(pool.held(), 0);
 }
 
 #[tokio::test]
-async fn a_share_that_shrinks_makes_room() {
-    let shares = Shares::new(10);
-    let mut page = shares.try_take(A, 5).unwrap();
-    let mut waiting = shares.take(A, 2, soon()).boxed();
+async fn shrinking_a_share_wakes_waiters() {
+    let pool = SharePool::new(10);
+    let mut page = pool.try_acquire(A, 5).unwrap();
+    let mut waiting = pool.acquire(A, 2, deadline()).boxed();
     assert!(waiting.as_mut().now_or_never().is_none());
     page.shrink(1);
     let other = waiting.now_or_never().unwrap().unwrap();
-    assert_eq!(shares.held(), 3);
+    assert_eq!(pool.held(), 3);
     assert!(page.try_grow(3) && !page.try_grow(9));
     drop((page, other));
-    assert_eq!(shares.held(), 0);
+    assert_eq!(pool.held(), 0);
 }

@@ -6,29 +6,29 @@ use std::sync::OnceLock;
 use crate::state::TenantId;
 
 /// Tenants whose values lie together.
-const PAGE: usize = 64;
+const PAGE_SIZE: usize = 64;
 /// Row `n` has 2ⁿ pages; so many rows have a page for every id.
 const ROWS: usize = 27;
 
 type Page<T> = OnceLock<Box<[T]>>;
 
-pub(super) struct Table<T> {
+pub(super) struct TenantTable<T> {
     rows: [OnceLock<Box<[Page<T>]>>; ROWS],
 }
 
-impl<T: Default> Table<T> {
+impl<T: Default> TenantTable<T> {
     pub(super) fn new() -> Self {
-        Table {
+        TenantTable {
             rows: [const { OnceLock::new() }; ROWS],
         }
     }
 
     /// None never: there is a place for every id.
     pub(super) fn get(&self, TenantId(id): TenantId) -> Option<&T> {
-        let (page, place) = (id as usize / PAGE + 1, id as usize % PAGE);
+        let (page, index) = (id as usize / PAGE_SIZE + 1, id as usize % PAGE_SIZE);
         let row = page.ilog2();
         let pages = self.rows.get(row as usize)?.get_or_init(|| filled(1 << row));
-        pages.get(page - (1 << row))?.get_or_init(|| filled(PAGE)).get(place)
+        pages.get(page - (1 << row))?.get_or_init(|| filled(PAGE_SIZE)).get(index)
     }
 }
 
@@ -43,8 +43,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_id_has_a_place_of_its_own() {
-        let table = Table::<AtomicU32>::new();
+    fn every_id_has_its_own_slot() {
+        let table = TenantTable::<AtomicU32>::new();
         let ids = || (0..10_000).chain([1 << 20, (1 << 20) + 1]);
         for id in ids() {
             assert_eq!(table.get(TenantId(id)).unwrap().swap(id + 1, Relaxed), 0, "{id}");
@@ -53,6 +53,6 @@ mod tests {
             assert_eq!(table.get(TenantId(id)).unwrap().load(Relaxed), id + 1);
         }
         // The last row is not made here: it has 2²⁶ pages.
-        assert_eq!((u32::MAX as usize / PAGE + 1).ilog2() as usize, ROWS - 1);
+        assert_eq!((u32::MAX as usize / PAGE_SIZE + 1).ilog2() as usize, ROWS - 1);
     }
 }

@@ -15,91 +15,96 @@ fn limit(requests_per_second: u64, burst: u64) -> RateLimit {
 }
 
 /// So many requests are let in at this moment.
-fn served(rates: &Rates, limit: &RateLimit) -> u64 {
-    (0..).take_while(|_| rates.take(ACME, limit, Way::Leader).is_ok()).count() as u64
+fn drain(limiter: &RateLimiter, limit: &RateLimit) -> u64 {
+    (0..)
+        .take_while(|_| limiter.try_acquire(ACME, limit, RateScope::Leader).is_ok())
+        .count() as u64
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_burst_comes_at_once_and_then_the_rate() {
-    let rates = Rates::new();
+async fn burst_is_immediate_and_refills_at_the_rate() {
+    let limiter = RateLimiter::new();
     for (rate, burst) in [(1_000, 2_000), (3, 7), (1, 1), (1_000_000, 10)] {
         let limit = limit(rate, burst);
         advance(Duration::from_secs(3_600)).await;
-        assert_eq!(served(&rates, &limit), burst, "{limit:?}");
+        assert_eq!(drain(&limiter, &limit), burst, "{limit:?}");
         // The clock stands still, so nothing comes back.
-        assert_eq!(served(&rates, &limit), 0);
-        let Err(over) = rates.take(ACME, &limit, Way::Leader) else {
+        assert_eq!(drain(&limiter, &limit), 0);
+        let Err(exceeded) = limiter.try_acquire(ACME, &limit, RateScope::Leader) else {
             panic!("full")
         };
-        advance(over.wait - Duration::from_nanos(1)).await;
-        assert!(rates.take(ACME, &limit, Way::Leader).is_err(), "{limit:?}: too early");
+        advance(exceeded.retry_after - Duration::from_nanos(1)).await;
+        assert!(
+            limiter.try_acquire(ACME, &limit, RateScope::Leader).is_err(),
+            "{limit:?}: too early"
+        );
         advance(Duration::from_nanos(1)).await;
-        assert_eq!(served(&rates, &limit), 1, "{limit:?}: as soon as was said");
+        assert_eq!(drain(&limiter, &limit), 1, "{limit:?}: as soon as was said");
         let mut later = 0;
         for _ in 0..100 {
             advance(Duration::from_millis(100)).await;
-            later += served(&rates, &limit);
+            later += drain(&limiter, &limit);
         }
-        let most = if burst < rate / 10 { 100 * burst } else { 10 * rate };
-        assert!((most - 1..=most + 1).contains(&later), "{limit:?}: {later} in ten seconds");
+        let expected = if burst < rate / 10 { 100 * burst } else { 10 * rate };
+        assert!((expected - 1..=expected + 1).contains(&later), "{limit:?}: {later} in ten seconds");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_limit_holds_at_once() {
-    let rates = Rates::new();
+async fn new_limit_applies_immediately() {
+    let limiter = RateLimiter::new();
     let slow = limit(1, 10);
-    assert_eq!(served(&rates, &slow), 10);
+    assert_eq!(drain(&limiter, &slow), 10);
     // What is owed is ten requests, not ten seconds.
     let fast = limit(1_000, 2_000);
-    assert_eq!(served(&rates, &fast), 1_990);
+    assert_eq!(drain(&limiter, &fast), 1_990);
     // And no tenant owes more than the new burst.
-    assert_eq!(served(&rates, &slow), 0);
+    assert_eq!(drain(&limiter, &slow), 0);
     advance(Duration::from_secs(10)).await;
-    assert_eq!(served(&rates, &slow), 10);
+    assert_eq!(drain(&limiter, &slow), 10);
 }
 
 #[tokio::test(start_paused = true)]
-async fn tenants_and_ways_have_buckets_of_their_own() {
-    let (rates, limit) = (Rates::new(), limit(10, 10));
-    assert_eq!(served(&rates, &limit), 10);
-    assert_eq!(rates.take(ACME, &limit, Way::Local), Ok(()));
-    assert_eq!(rates.take(TenantId(2), &limit, Way::Leader), Ok(()));
+async fn tenants_and_scopes_have_separate_buckets() {
+    let (limiter, limit) = (RateLimiter::new(), limit(10, 10));
+    assert_eq!(drain(&limiter, &limit), 10);
+    assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Local), Ok(()));
+    assert_eq!(limiter.try_acquire(TenantId(2), &limit, RateScope::Leader), Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_are_paid_for_afterwards() {
-    let rates = Rates::new();
+async fn bytes_are_charged_after_the_request() {
+    let limiter = RateLimiter::new();
     let limit = RateLimit {
         bytes_per_second: Some(1_000),
         ..limit(1_000_000, 1_000_000)
     };
-    let take = || rates.take(ACME, &limit, Way::Leader);
+    let take = || limiter.try_acquire(ACME, &limit, RateScope::Leader);
     assert_eq!(take(), Ok(()));
-    rates.spend(ACME, Way::Leader, 999);
+    limiter.charge_bytes(ACME, RateScope::Leader, 999);
     assert_eq!(take(), Ok(()), "there is one left");
-    rates.spend(ACME, Way::Leader, 5_001);
-    let wait = Duration::from_secs(5);
-    assert_eq!(take(), Err(Over { wait }));
-    let standing = rates.standing(ACME, &limit, Way::Leader);
-    assert_eq!((standing.bytes.unwrap().now, standing.wait()), (0, wait));
-    advance(wait + Duration::from_nanos(1)).await;
+    limiter.charge_bytes(ACME, RateScope::Leader, 5_001);
+    let retry_after = Duration::from_secs(5);
+    assert_eq!(take(), Err(RateExceeded { retry_after }));
+    let status = limiter.status(ACME, &limit, RateScope::Leader);
+    assert_eq!((status.bytes.unwrap().remaining, status.retry_after()), (0, retry_after));
+    advance(retry_after + Duration::from_nanos(1)).await;
     assert_eq!(take(), Ok(()));
     // Without a limit nothing is owed any more.
-    rates.spend(ACME, Way::Leader, u64::MAX);
-    let free = RateLimit {
+    limiter.charge_bytes(ACME, RateScope::Leader, u64::MAX);
+    let unlimited = RateLimit {
         bytes_per_second: None,
         ..limit
     };
-    assert_eq!(rates.take(ACME, &free, Way::Leader), Ok(()));
-    rates.spend(ACME, Way::Leader, u64::MAX);
+    assert_eq!(limiter.try_acquire(ACME, &unlimited, RateScope::Leader), Ok(()));
+    limiter.charge_bytes(ACME, RateScope::Leader, u64::MAX);
     assert_eq!(take(), Ok(()));
 }
 
 /// No number, however large, wraps around, panics, or opens the bucket.
 #[tokio::test(start_paused = true)]
-async fn huge_numbers_are_only_large() {
-    let rates = Rates::new();
+async fn extreme_values_saturate() {
+    let limiter = RateLimiter::new();
     let numbers = [0, 1, 1 << 20, u64::MAX - 1, u64::MAX];
     for (tenant, (rate, burst)) in (1..).zip(numbers.iter().flat_map(|rate| numbers.map(|burst| (*rate, burst)))) {
         let limit = RateLimit {
@@ -107,54 +112,60 @@ async fn huge_numbers_are_only_large() {
             ..limit(rate, burst)
         };
         let tenant = TenantId(tenant);
-        assert_eq!(rates.take(tenant, &limit, Way::Leader), Ok(()), "{limit:?}");
-        let rest = rates.take_some(tenant, &limit, Way::Leader, u64::MAX);
-        assert!(rest.is_err_and(|short| short.served <= burst), "{limit:?}");
-        rates.spend(tenant, Way::Leader, u64::MAX);
-        rates.spend(tenant, Way::Leader, u64::MAX);
-        assert!(rates.take(tenant, &limit, Way::Leader).is_err(), "{limit:?}");
-        rates.learn(tenant, &limit, Over { wait: Duration::MAX });
-        assert_eq!(rates.standing(tenant, &limit, Way::Leader).requests.now, 0);
+        assert_eq!(limiter.try_acquire(tenant, &limit, RateScope::Leader), Ok(()), "{limit:?}");
+        let rest = limiter.try_acquire_many(tenant, &limit, RateScope::Leader, u64::MAX);
+        assert!(rest.is_err_and(|partial| partial.granted <= burst), "{limit:?}");
+        limiter.charge_bytes(tenant, RateScope::Leader, u64::MAX);
+        limiter.charge_bytes(tenant, RateScope::Leader, u64::MAX);
+        assert!(limiter.try_acquire(tenant, &limit, RateScope::Leader).is_err(), "{limit:?}");
+        limiter.apply_rejection(
+            tenant,
+            &limit,
+            RateExceeded {
+                retry_after: Duration::MAX,
+            },
+        );
+        assert_eq!(limiter.status(tenant, &limit, RateScope::Leader).requests.remaining, 0);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_by_the_leader_empties_the_bucket_here() {
-    let (rates, limit) = (Rates::new(), limit(10, 100));
-    assert_eq!(rates.take(ACME, &limit, Way::Leader), Ok(()));
-    let over = Over {
-        wait: Duration::from_millis(70),
+async fn leader_rejection_empties_the_local_bucket() {
+    let (limiter, limit) = (RateLimiter::new(), limit(10, 100));
+    assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Leader), Ok(()));
+    let exceeded = RateExceeded {
+        retry_after: Duration::from_millis(70),
     };
-    rates.learn(ACME, &limit, over);
-    assert_eq!(rates.take(ACME, &limit, Way::Leader), Err(over));
-    advance(over.wait).await;
-    assert_eq!(served(&rates, &limit), 1);
+    limiter.apply_rejection(ACME, &limit, exceeded);
+    assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Leader), Err(exceeded));
+    advance(exceeded.retry_after).await;
+    assert_eq!(drain(&limiter, &limit), 1);
 }
 
 /// Then the bucket of requests stays as it was: another limit of bytes must let them through.
 #[tokio::test(start_paused = true)]
-async fn a_refusal_for_bytes_ends_with_their_limit() {
-    let rates = Rates::new();
-    let few = RateLimit {
+async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
+    let limiter = RateLimiter::new();
+    let byte_limit = RateLimit {
         bytes_per_second: Some(1_000),
         ..limit(10, 100)
     };
-    assert_eq!(rates.take(ACME, &few, Way::Leader), Ok(()));
-    let over = Over {
-        wait: Duration::from_secs(900),
+    assert_eq!(limiter.try_acquire(ACME, &byte_limit, RateScope::Leader), Ok(()));
+    let exceeded = RateExceeded {
+        retry_after: Duration::from_secs(900),
     };
-    rates.learn(ACME, &few, over);
-    assert_eq!(rates.take(ACME, &few, Way::Leader), Err(over));
-    assert_eq!(served(&rates, &limit(10, 100)), 99);
+    limiter.apply_rejection(ACME, &byte_limit, exceeded);
+    assert_eq!(limiter.try_acquire(ACME, &byte_limit, RateScope::Leader), Err(exceeded));
+    assert_eq!(drain(&limiter, &limit(10, 100)), 99);
 }
 
 /// However many ask at once, the burst is sold once.
 #[test]
 fn threads_share_one_bucket() {
-    let (rates, limit) = (Rates::new(), limit(1, 10_000));
+    let (limiter, limit) = (RateLimiter::new(), limit(1, 10_000));
     let total: u64 = std::thread::scope(|scope| {
-        let askers: Vec<_> = (0..4).map(|_| scope.spawn(|| served(&rates, &limit))).collect();
-        askers.into_iter().map(|asker| asker.join().unwrap()).sum()
+        let threads: Vec<_> = (0..4).map(|_| scope.spawn(|| drain(&limiter, &limit))).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap()).sum()
     });
     assert!((10_000..10_030).contains(&total), "{total}");
 }

@@ -13,8 +13,8 @@ const SECTOR: usize = 512;
 
 /// What a flush does.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Flush {
-    Honest,
+pub(crate) enum FlushMode {
+    Normal,
     /// Reports success and does nothing: the mutation that crash tests must notice.
     Ignored,
     Fails,
@@ -22,27 +22,27 @@ pub(crate) enum Flush {
 
 /// The disk; clones share it.
 #[derive(Clone)]
-pub(crate) struct FakeDisk(Arc<Mutex<World>>);
+pub(crate) struct FakeDisk(Arc<Mutex<DiskState>>);
 
-struct World {
-    files: Vec<Content>,
+struct DiskState {
+    files: Vec<FileContent>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
     name_changes: Vec<NameChange>,
     /// Handles of an earlier life are dead.
-    life: u64,
+    boot: u64,
     /// Operations until the power goes.
     operations_left: u64,
-    flush: Flush,
+    flush: FlushMode,
     capacity: u64,
     /// Whether files can be made and opened.
-    descriptors: bool,
-    salts: u8,
+    has_descriptors: bool,
+    salt_count: u8,
 }
 
 #[derive(Default)]
-struct Content {
-    seen: Vec<u8>,
+struct FileContent {
+    visible: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<(usize, Vec<u8>)>,
 }
@@ -53,12 +53,12 @@ enum NameChange {
     Remove(String),
 }
 
-fn put(bytes: &mut Vec<u8>, offset: usize, new: &[u8]) {
+fn write_bytes(bytes: &mut Vec<u8>, offset: usize, new: &[u8]) {
     bytes.resize(bytes.len().max(offset + new.len()), 0);
     bytes[offset..offset + new.len()].copy_from_slice(new);
 }
 
-fn change(names: &mut BTreeMap<String, usize>, change: &NameChange) {
+fn apply_change(names: &mut BTreeMap<String, usize>, change: &NameChange) {
     match change {
         NameChange::Create(name, file) => drop(names.insert(name.clone(), *file)),
         NameChange::Rename(from, to) => {
@@ -72,104 +72,104 @@ fn change(names: &mut BTreeMap<String, usize>, change: &NameChange) {
 
 impl FakeDisk {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(World {
+        Self(Arc::new(Mutex::new(DiskState {
             files: Vec::new(),
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             name_changes: Vec::new(),
-            life: 0,
+            boot: 0,
             operations_left: u64::MAX,
-            flush: Flush::Honest,
+            flush: FlushMode::Normal,
             capacity: u64::MAX,
-            descriptors: true,
-            salts: 0,
+            has_descriptors: true,
+            salt_count: 0,
         })))
     }
 
-    fn world(&self) -> MutexGuard<'_, World> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap()
     }
 
-    pub(crate) fn set_flush(&self, flush: Flush) {
-        self.world().flush = flush;
+    pub(crate) fn set_flush(&self, flush: FlushMode) {
+        self.state().flush = flush;
     }
 
     /// The names that a power cut would leave.
     pub(crate) fn durable_names(&self) -> Vec<String> {
-        self.world().durable_names.keys().cloned().collect()
+        self.state().durable_names.keys().cloned().collect()
     }
 
     /// How many bytes all files together may have.
     pub(crate) fn set_capacity(&self, capacity: u64) {
-        self.world().capacity = capacity;
+        self.state().capacity = capacity;
     }
 
     /// Whether the process has a descriptor for a further file.
-    pub(crate) fn set_descriptors(&self, left: bool) {
-        self.world().descriptors = left;
+    pub(crate) fn set_has_descriptors(&self, available: bool) {
+        self.state().has_descriptors = available;
     }
 
-    pub(crate) fn used(&self) -> u64 {
-        self.world().used()
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.state().used_bytes()
     }
 
     /// Every operation after the next `count` fails, as if the power were gone.
-    pub(crate) fn cut_after(&self, count: u64) {
-        self.world().operations_left = count;
+    pub(crate) fn cut_power_after(&self, count: u64) {
+        self.state().operations_left = count;
     }
 
     /// Whether operations still work.
     #[cfg(tokio_unstable)]
     pub(crate) fn has_power(&self) -> bool {
-        self.world().operations_left > 0
+        self.state().operations_left > 0
     }
 
     /// Cuts the power and puts it back: of what was not flushed, chance decides.
-    pub(crate) fn power_cycle(&self, dice: &mut Rng) {
-        let mut world = self.world();
-        let world = &mut *world;
-        world.life += 1;
-        world.operations_left = u64::MAX;
+    pub(crate) fn power_cycle(&self, rng: &mut Rng) {
+        let mut state = self.state();
+        let state = &mut *state;
+        state.boot += 1;
+        state.operations_left = u64::MAX;
         // All lost, all kept, or each sector for itself.
-        let mode = dice.u64(..4);
-        for file in &mut world.files {
+        let mode = rng.u64(..4);
+        for file in &mut state.files {
             for (offset, bytes) in file.pending.drain(..) {
-                let mut at = 0;
-                while at < bytes.len() {
-                    let end = bytes.len().min(at + SECTOR - (offset + at) % SECTOR);
+                let mut pos = 0;
+                while pos < bytes.len() {
+                    let end = bytes.len().min(pos + SECTOR - (offset + pos) % SECTOR);
                     let kept = match mode {
                         0 => false,
                         1 => true,
-                        _ => dice.u64(..2) == 0,
+                        _ => rng.u64(..2) == 0,
                     };
                     if kept {
-                        put(&mut file.durable, offset + at, &bytes[at..end]);
+                        write_bytes(&mut file.durable, offset + pos, &bytes[pos..end]);
                     }
-                    at = end;
+                    pos = end;
                 }
             }
-            file.seen = file.durable.clone();
+            file.visible = file.durable.clone();
         }
         // The file system's journal keeps the order of name changes.
-        let kept = dice.u64(..world.name_changes.len() as u64 + 1) as usize;
-        for step in world.name_changes.drain(..).take(kept) {
-            change(&mut world.durable_names, &step);
+        let kept = rng.u64(..state.name_changes.len() as u64 + 1) as usize;
+        for step in state.name_changes.drain(..).take(kept) {
+            apply_change(&mut state.durable_names, &step);
         }
-        world.names = world.durable_names.clone();
+        state.names = state.durable_names.clone();
     }
 
     /// The bytes of a file, to look at or to damage.
     pub(crate) fn bytes(&self, name: &str) -> Vec<u8> {
-        let world = self.world();
-        world.files[world.names[name]].seen.clone()
+        let state = self.state();
+        state.files[state.names[name]].visible.clone()
     }
 
     /// Replaces a file's bytes, durably.
     pub(crate) fn set_bytes(&self, name: &str, bytes: &[u8]) {
-        let mut world = self.world();
-        let file = world.names[name];
-        world.files[file] = Content {
-            seen: bytes.to_vec(),
+        let mut state = self.state();
+        let file = state.names[name];
+        state.files[file] = FileContent {
+            visible: bytes.to_vec(),
             durable: bytes.to_vec(),
             pending: Vec::new(),
         };
@@ -178,49 +178,49 @@ impl FakeDisk {
     /// A second disk with the same files, all durable.
     pub(crate) fn copy(&self) -> Self {
         let copy = Self::new();
-        for name in self.names().unwrap() {
+        for name in self.list().unwrap() {
             copy.create(&name).unwrap();
             copy.set_bytes(&name, &self.bytes(&name));
         }
-        copy.flush_names().unwrap();
+        copy.flush_dir().unwrap();
         copy
     }
 }
 
-impl World {
-    fn used(&self) -> u64 {
-        self.names.values().map(|file| self.files[*file].seen.len() as u64).sum()
+impl DiskState {
+    fn used_bytes(&self) -> u64 {
+        self.names.values().map(|file| self.files[*file].visible.len() as u64).sum()
     }
 
     fn change_names(&mut self, step: NameChange) -> io::Result<()> {
-        self.step(self.life)?;
-        change(&mut self.names, &step);
+        self.count_operation(self.boot)?;
+        apply_change(&mut self.names, &step);
         self.name_changes.push(step);
         Ok(())
     }
 
-    fn open_one(&self) -> io::Result<()> {
+    fn check_descriptors(&self) -> io::Result<()> {
         // EMFILE
-        if self.descriptors {
+        if self.has_descriptors {
             Ok(())
         } else {
             Err(io::Error::from_raw_os_error(24))
         }
     }
 
-    fn step(&mut self, life: u64) -> io::Result<()> {
-        if life != self.life || self.operations_left == 0 {
+    fn count_operation(&mut self, boot: u64) -> io::Result<()> {
+        if boot != self.boot || self.operations_left == 0 {
             return Err(io::Error::other("the power is gone"));
         }
         self.operations_left -= 1;
         Ok(())
     }
 
-    fn flush_result(&self) -> io::Result<bool> {
+    fn should_flush(&self) -> io::Result<bool> {
         match self.flush {
-            Flush::Honest => Ok(true),
-            Flush::Ignored => Ok(false),
-            Flush::Fails => Err(io::Error::other("input/output error")),
+            FlushMode::Normal => Ok(true),
+            FlushMode::Ignored => Ok(false),
+            FlushMode::Fails => Err(io::Error::other("input/output error")),
         }
     }
 }
@@ -228,20 +228,20 @@ impl World {
 struct FakeFile {
     disk: FakeDisk,
     file: usize,
-    life: u64,
+    boot: u64,
 }
 
 impl File for FakeFile {
     fn length(&self) -> io::Result<u64> {
-        Ok(self.disk.world().files[self.file].seen.len() as u64)
+        Ok(self.disk.state().files[self.file].visible.len() as u64)
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let mut world = self.disk.world();
-        world.step(self.life)?;
+        let mut state = self.disk.state();
+        state.count_operation(self.boot)?;
         let start = offset as usize;
-        let bytes = world.files[self.file]
-            .seen
+        let bytes = state.files[self.file]
+            .visible
             .get(start..start + buffer.len())
             .ok_or(io::ErrorKind::UnexpectedEof)?;
         buffer.copy_from_slice(bytes);
@@ -249,26 +249,26 @@ impl File for FakeFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let mut world = self.disk.world();
-        world.step(self.life)?;
-        let (used, capacity) = (world.used(), world.capacity);
-        let file = &mut world.files[self.file];
-        let growth = (offset + bytes.len() as u64).saturating_sub(file.seen.len() as u64);
+        let mut state = self.disk.state();
+        state.count_operation(self.boot)?;
+        let (used, capacity) = (state.used_bytes(), state.capacity);
+        let file = &mut state.files[self.file];
+        let growth = (offset + bytes.len() as u64).saturating_sub(file.visible.len() as u64);
         if used + growth > capacity && growth > 0 {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        put(&mut file.seen, offset as usize, bytes);
+        write_bytes(&mut file.visible, offset as usize, bytes);
         file.pending.push((offset as usize, bytes.to_vec()));
         Ok(())
     }
 
     fn flush(&self) -> io::Result<()> {
-        let mut world = self.disk.world();
-        world.step(self.life)?;
-        if world.flush_result()? {
-            let file = &mut world.files[self.file];
+        let mut state = self.disk.state();
+        state.count_operation(self.boot)?;
+        if state.should_flush()? {
+            let file = &mut state.files[self.file];
             for (offset, bytes) in std::mem::take(&mut file.pending) {
-                put(&mut file.durable, offset, &bytes);
+                write_bytes(&mut file.durable, offset, &bytes);
             }
         }
         Ok(())
@@ -276,58 +276,58 @@ impl File for FakeFile {
 }
 
 impl Disk for FakeDisk {
-    fn describe(&self, name: &str) -> String {
+    fn display_path(&self, name: &str) -> String {
         format!("fake/{name}")
     }
 
-    fn names(&self) -> io::Result<Vec<String>> {
-        Ok(self.world().names.keys().cloned().collect())
+    fn list(&self) -> io::Result<Vec<String>> {
+        Ok(self.state().names.keys().cloned().collect())
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let mut world = self.world();
-        world.open_one()?;
-        let file = world.files.len();
-        world.files.push(Content::default());
-        world.change_names(NameChange::Create(name.to_owned(), file))?;
-        drop(world);
+        let mut state = self.state();
+        state.check_descriptors()?;
+        let file = state.files.len();
+        state.files.push(FileContent::default());
+        state.change_names(NameChange::Create(name.to_owned(), file))?;
+        drop(state);
         self.open(name)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let world = self.world();
-        world.open_one()?;
-        let file = *world.names.get(name).ok_or(io::ErrorKind::NotFound)?;
+        let state = self.state();
+        state.check_descriptors()?;
+        let file = *state.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(FakeFile {
             disk: self.clone(),
             file,
-            life: world.life,
+            boot: state.boot,
         }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.world().change_names(NameChange::Rename(from.to_owned(), to.to_owned()))
+        self.state().change_names(NameChange::Rename(from.to_owned(), to.to_owned()))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.world().change_names(NameChange::Remove(name.to_owned()))
+        self.state().change_names(NameChange::Remove(name.to_owned()))
     }
 
-    fn flush_names(&self) -> io::Result<()> {
-        let mut world = self.world();
-        let world = &mut *world;
-        world.step(world.life)?;
-        if world.flush_result()? {
-            for step in std::mem::take(&mut world.name_changes) {
-                change(&mut world.durable_names, &step);
+    fn flush_dir(&self) -> io::Result<()> {
+        let mut state = self.state();
+        let state = &mut *state;
+        state.count_operation(state.boot)?;
+        if state.should_flush()? {
+            for step in std::mem::take(&mut state.name_changes) {
+                apply_change(&mut state.durable_names, &step);
             }
         }
         Ok(())
     }
 
-    fn salt(&self) -> io::Result<[u8; 16]> {
-        let mut world = self.world();
-        world.salts += 1;
-        Ok([world.salts; 16])
+    fn new_salt(&self) -> io::Result<[u8; 16]> {
+        let mut state = self.state();
+        state.salt_count += 1;
+        Ok([state.salt_count; 16])
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use fastrand::Rng;
 
 use super::*;
-use crate::log::disk::fake::Flush;
+use crate::log::disk::fake::FlushMode;
 
 /// What the log should hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,25 +36,25 @@ impl Model {
         })
     }
 
-    fn choose(&self, dice: &mut Rng) -> Step {
+    fn random_step(&self, rng: &mut Rng) -> Step {
         let next = self.last.map_or(0, |last| last.index + 1);
         let term = self.vote.map_or(1, |vote| vote.term);
-        match dice.u64(..20) {
+        match rng.u64(..20) {
             0 => Step::Vote(vote(term + 1)),
             1 if self.entries.len() > 2 => {
-                let kept = next - 1 - dice.u64(..self.entries.len() as u64 - 1).min(5);
+                let kept = next - 1 - rng.u64(..self.entries.len() as u64 - 1).min(5);
                 Step::Truncate(self.entries.get(&kept).map(|entry| entry.id))
             }
             2 | 3 if self.entries.len() > 4 => {
-                let (_, entry) = self.entries.iter().nth(dice.u64(..self.entries.len() as u64 - 2) as usize).unwrap();
+                let (_, entry) = self.entries.iter().nth(rng.u64(..self.entries.len() as u64 - 2) as usize).unwrap();
                 Step::Purge(entry.id)
             }
-            4 if dice.u64(..10) == 0 => Step::Purge(id(term, next + dice.u64(..20))),
+            4 if rng.u64(..10) == 0 => Step::Purge(id(term, next + rng.u64(..20))),
             _ => {
-                let count = 1 + dice.u64(..4);
+                let count = 1 + rng.u64(..4);
                 Step::Append(
                     (next..next + count)
-                        .map(|index| entry(term, index, &vec![dice.u64(..256) as u8; dice.u64(..900) as usize]))
+                        .map(|index| entry(term, index, &vec![rng.u64(..256) as u8; rng.u64(..900) as usize]))
                         .collect(),
                 )
             }
@@ -87,13 +87,13 @@ impl Model {
 }
 
 /// Runs requests until the power goes after `operations` disk operations, then looks at what is left. Returns that, or what is wrong.
-fn live_and_die(disk: &FakeDisk, expected: &Model, dice: &mut Rng, operations: u64) -> Result<Model, String> {
-    let options = Options {
+fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operations: u64) -> Result<Model, String> {
+    let options = WalOptions {
         idle_flush: Duration::from_micros(200),
-        ..small()
+        ..small_options()
     };
-    disk.cut_after(operations);
-    let mut answered = 0;
+    disk.cut_power_after(operations);
+    let mut acked = 0;
     let mut models = vec![expected.clone()];
     if let Ok(wal) = Wal::open_on(Arc::new(disk.clone()), options.clone()) {
         // Reading may also be what meets the power cut.
@@ -102,19 +102,19 @@ fn live_and_die(disk: &FakeDisk, expected: &Model, dice: &mut Rng, operations: u
         {
             return Err(format!("reopened with {found:?} instead of {expected:?}"));
         }
-        let answers = Arc::new(AtomicUsize::new(0));
+        let ack_count = Arc::new(AtomicUsize::new(0));
         let (sender, receiver) = mpsc::channel();
-        let mut heard = 0;
+        let mut received = 0;
         for _ in 0..400 {
-            let step = models.last().unwrap().choose(dice);
+            let step = models.last().unwrap().random_step(rng);
             let mut model = models.last().unwrap().clone();
             model.apply(&step);
             models.push(model);
-            let done: Done = {
-                let (answers, sender) = (Arc::clone(&answers), sender.clone());
+            let done: WriteCallback = {
+                let (ack_count, sender) = (Arc::clone(&ack_count), sender.clone());
                 Box::new(move |outcome| {
                     if outcome.is_ok() {
-                        answers.fetch_add(1, Ordering::SeqCst);
+                        ack_count.fetch_add(1, Ordering::SeqCst);
                     }
                     let _ = sender.send(outcome.is_ok());
                 })
@@ -126,56 +126,58 @@ fn live_and_die(disk: &FakeDisk, expected: &Model, dice: &mut Rng, operations: u
                 Step::Purge(upto) => wal.purge_through(upto, done),
             }
             // Sometimes one at a time, sometimes many in a group.
-            if dice.u64(..4) == 0 {
-                let all_ok = receiver.iter().take(models.len() - 1 - heard).all(|ok| ok);
-                heard = models.len() - 1;
+            if rng.u64(..4) == 0 {
+                let all_ok = receiver.iter().take(models.len() - 1 - received).all(|ok| ok);
+                received = models.len() - 1;
                 if !all_ok {
                     break;
                 }
             }
-            wal.save_committed(models[dice.u64(..models.len() as u64) as usize].last);
+            wal.save_committed(models[rng.u64(..models.len() as u64) as usize].last);
         }
         drop(wal);
-        answered = answers.load(Ordering::SeqCst);
+        acked = ack_count.load(Ordering::SeqCst);
     }
-    disk.power_cycle(dice);
+    disk.power_cycle(rng);
     let wal = Wal::open_on(Arc::new(disk.clone()), options).map_err(|error| error.to_string())?;
     let found = Model::of(&wal).unwrap();
-    if models[answered..].contains(&found) {
+    if models[acked..].contains(&found) {
         Ok(found)
     } else {
         Err(format!(
-            "{answered} of {} requests were answered, but the log holds {found:?}",
+            "{acked} of {} requests were answered, but the log holds {found:?}",
             models.len() - 1
         ))
     }
 }
 
 /// A life of one disk: power cut after power cut. Returns what went wrong, if anything.
-fn many_lives(seed: u64, lives: usize, flush: Flush) -> Result<(), String> {
-    let mut dice = Rng::with_seed(seed);
+fn run_power_cycles(seed: u64, cycles: usize, flush: FlushMode) -> Result<(), String> {
+    let mut rng = Rng::with_seed(seed);
     let disk = FakeDisk::new();
     disk.set_flush(flush);
     let mut model = Model::default();
-    for life in 0..lives {
-        let span = if dice.u64(..2) == 0 { 60 } else { 900 };
-        let operations = 1 + dice.u64(..span);
-        model = live_and_die(&disk, &model, &mut dice, operations)
-            .map_err(|error| format!("seed {seed}, life {life}, cut after {operations} operations: {error}"))?;
+    for cycle in 0..cycles {
+        let span = if rng.u64(..2) == 0 { 60 } else { 900 };
+        let operations = 1 + rng.u64(..span);
+        model = run_until_power_loss(&disk, &model, &mut rng, operations)
+            .map_err(|error| format!("seed {seed}, life {cycle}, cut after {operations} operations: {error}"))?;
     }
     Ok(())
 }
 
 #[test]
-fn no_power_cut_loses_what_was_answered() {
+fn power_loss_never_loses_acknowledged_writes() {
     for seed in 1..=40 {
-        many_lives(seed, 12, Flush::Honest).unwrap();
+        run_power_cycles(seed, 12, FlushMode::Normal).unwrap();
     }
 }
 
 /// The twin: with flushes that do nothing, the same test must see losses. Nearly every seed does.
 #[test]
-fn without_flushes_the_same_test_sees_losses() {
-    let noticed = (1..=20).filter(|seed| many_lives(*seed, 12, Flush::Ignored).is_err()).count();
-    assert!(noticed >= 15, "only {noticed} of 20 seeds noticed that nothing was flushed");
+fn ignored_flushes_are_detected_as_data_loss() {
+    let detected = (1..=20)
+        .filter(|seed| run_power_cycles(*seed, 12, FlushMode::Ignored).is_err())
+        .count();
+    assert!(detected >= 15, "only {detected} of 20 seeds noticed that nothing was flushed");
 }

@@ -5,16 +5,16 @@ use super::*;
 use crate::log::OpenError;
 use crate::log::disk::Disk;
 use crate::log::record::{Frame, Salt};
-use crate::log::recovery::{Recovered, recover};
-use crate::log::segment::{self, DATA_AT, FORMAT, Header, Standing};
+use crate::log::recovery::{RecoveredLog, recover};
+use crate::log::segment::{self, DATA_OFFSET, FORMAT, LogMeta, SegmentHeader};
 
 /// A log of twelve groups in one segment: entries, votes, a truncation, a purge.
-struct Small {
+struct SmallLog {
     disk: FakeDisk,
     bytes: Vec<u8>,
     /// End of each group, ascending; the first is where records begin.
     ends: Vec<usize>,
-    header: Header,
+    header: SegmentHeader,
 }
 
 const FILE: &str = "00000000000000000001.seg";
@@ -27,7 +27,7 @@ enum MarkAt {
     GroupBefore,
 }
 
-fn small_log(mark: MarkAt) -> Small {
+fn small_log(mark: MarkAt) -> SmallLog {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     for index in 0..8 {
@@ -42,95 +42,95 @@ fn small_log(mark: MarkAt) -> Small {
     wal.close().unwrap();
     let mut bytes = after;
     if mark == MarkAt::GroupBefore {
-        bytes[4096..DATA_AT as usize].copy_from_slice(&before[4096..DATA_AT as usize]);
+        bytes[4096..DATA_OFFSET as usize].copy_from_slice(&before[4096..DATA_OFFSET as usize]);
     }
     disk.set_bytes(FILE, &bytes);
-    let header = Header::read(&bytes).unwrap();
-    let mut ends = vec![DATA_AT as usize];
-    let mut at = DATA_AT as usize;
-    while let Some(frame) = Frame::read(&bytes[at..], &header.salt) {
-        at += frame.length;
-        if frame.closes {
-            ends.push(at);
+    let header = SegmentHeader::read(&bytes).unwrap();
+    let mut ends = vec![DATA_OFFSET as usize];
+    let mut offset = DATA_OFFSET as usize;
+    while let Some(frame) = Frame::read(&bytes[offset..], &header.salt) {
+        offset += frame.length;
+        if frame.is_last {
+            ends.push(offset);
         }
     }
     assert_eq!(ends.len(), 13);
-    Small { disk, bytes, ends, header }
+    SmallLog { disk, bytes, ends, header }
 }
 
-fn recover_bytes(bytes: &[u8]) -> Result<Recovered, OpenError> {
+fn recover_bytes(bytes: &[u8]) -> Result<RecoveredLog, OpenError> {
     let disk = FakeDisk::new();
     disk.create(FILE).unwrap();
     disk.set_bytes(FILE, bytes);
-    disk.flush_names().unwrap();
+    disk.flush_dir().unwrap();
     recover(&disk).map(|found| found.expect("the segment is there"))
 }
 
 /// Applies `damage` at every byte of the records. With the mark at the last group everything must be refused; with the mark one
 /// group earlier, damage that leaves the earlier groups whole is a torn tail, and everything else must be refused.
-fn try_everywhere(name: &str, damage: impl Fn(&mut Vec<u8>, usize)) {
+fn damage_every_offset(name: &str, damage: impl Fn(&mut Vec<u8>, usize)) {
     for mark in [MarkAt::LastGroup, MarkAt::GroupBefore] {
         let small = small_log(mark);
         let last_end = *small.ends.last().unwrap();
         let last_start = small.ends[small.ends.len() - 2];
-        for offset in DATA_AT as usize..last_end {
+        for offset in DATA_OFFSET as usize..last_end {
             let mut bytes = small.bytes.clone();
             damage(&mut bytes, offset);
             if bytes.get(..last_end) == Some(&small.bytes[..last_end]) {
                 continue;
             }
             let intact_before = bytes.get(..last_start) == Some(&small.bytes[..last_start]);
-            let place = format!("{name} at {offset}, mark {mark:?}");
+            let case = format!("{name} at {offset}, mark {mark:?}");
             let outcome = recover_bytes(&bytes);
             if mark == MarkAt::GroupBefore && intact_before {
-                let found = outcome.unwrap_or_else(|error| panic!("{place}: a torn tail was refused: {error}"));
-                assert_eq!((found.replay.group, found.end), (11, last_start as u64), "{place}");
-                let standing = found.replay.standing;
-                assert_eq!((standing.last, standing.vote), (Some(id(1, 5)), Some(vote(2))), "{place}");
+                let found = outcome.unwrap_or_else(|error| panic!("{case}: a torn tail was refused: {error}"));
+                assert_eq!((found.replay.group, found.end), (11, last_start as u64), "{case}");
+                let meta = found.replay.meta;
+                assert_eq!((meta.last, meta.vote), (Some(id(1, 5)), Some(vote(2))), "{case}");
             } else {
-                let error = outcome.map(drop).expect_err(&format!("{place}: accepted"));
-                assert!(matches!(error, OpenError::Damaged { .. }), "{place}: {error}");
+                let error = outcome.map(drop).expect_err(&format!("{case}: accepted"));
+                assert!(matches!(error, OpenError::Damaged { .. }), "{case}: {error}");
             }
         }
     }
 }
 
 #[test]
-fn the_file_is_cut() {
-    try_everywhere("cut", |bytes, offset| bytes.truncate(offset));
+fn truncation_at_any_offset_is_detected() {
+    damage_every_offset("cut", |bytes, offset| bytes.truncate(offset));
 }
 
 #[test]
-fn the_tail_is_zeroed() {
-    try_everywhere("zeroed tail", |bytes, offset| bytes[offset..].fill(0));
+fn zeroed_tail_at_any_offset_is_detected() {
+    damage_every_offset("zeroed tail", |bytes, offset| bytes[offset..].fill(0));
 }
 
 #[test]
-fn a_hole_of_zeros() {
-    try_everywhere("hole", |bytes, offset| bytes[offset..offset + 8].fill(0));
+fn zeroed_hole_at_any_offset_is_detected() {
+    damage_every_offset("hole", |bytes, offset| bytes[offset..offset + 8].fill(0));
 }
 
 #[test]
-fn a_flipped_bit() {
+fn bit_flip_at_any_offset_is_detected() {
     for bit in [0x01, 0x80] {
-        try_everywhere("flip", |bytes, offset| bytes[offset] ^= bit);
+        damage_every_offset("flip", |bytes, offset| bytes[offset] ^= bit);
     }
 }
 
 #[test]
-fn a_smashed_sector() {
-    try_everywhere("smash", |bytes, offset| bytes[offset..offset + 64].fill(0xFF));
+fn overwritten_range_at_any_offset_is_detected() {
+    damage_every_offset("smash", |bytes, offset| bytes[offset..offset + 64].fill(0xFF));
 }
 
 /// The mark alone would catch damage below it; a record of a later group must be enough.
 #[test]
-fn a_flipped_bit_with_a_later_group_behind_it_is_refused_without_help_from_the_mark() {
+fn bit_flip_before_a_later_group_is_detected_without_the_mark() {
     let mut small = small_log(MarkAt::LastGroup);
-    let oldest = Standing::default().mark(0).bytes(&small.header.salt);
-    small.bytes[4096..DATA_AT as usize].fill(0);
+    let oldest = LogMeta::default().mark(0).encode(&small.header.salt);
+    small.bytes[4096..DATA_OFFSET as usize].fill(0);
     small.bytes[4096..4096 + oldest.len()].copy_from_slice(&oldest);
     let last_start = small.ends[11];
-    for offset in DATA_AT as usize..last_start {
+    for offset in DATA_OFFSET as usize..last_start {
         let mut bytes = small.bytes.clone();
         bytes[offset] ^= 0x04;
         let error = recover_bytes(&bytes).map(drop).expect_err(&format!("byte {offset}: accepted"));
@@ -143,7 +143,7 @@ fn a_flipped_bit_with_a_later_group_behind_it_is_refused_without_help_from_the_m
 }
 
 #[test]
-fn a_flipped_bit_anywhere_in_the_header_is_refused() {
+fn bit_flip_in_the_header_is_detected() {
     let small = small_log(MarkAt::LastGroup);
     for offset in 0..136 {
         let mut bytes = small.bytes.clone();
@@ -154,11 +154,11 @@ fn a_flipped_bit_anywhere_in_the_header_is_refused() {
 }
 
 #[test]
-fn one_spoiled_mark_is_covered_by_the_other_and_two_are_refused() {
+fn one_corrupt_mark_is_tolerated_but_two_are_not() {
     let small = small_log(MarkAt::LastGroup);
-    for spoiled in [4096_usize, 8192] {
+    for corrupt in [4096_usize, 8192] {
         let mut bytes = small.bytes.clone();
-        bytes[spoiled] ^= 1;
+        bytes[corrupt] ^= 1;
         assert_eq!(recover_bytes(&bytes).unwrap().replay.group, 12);
     }
     let mut bytes = small.bytes.clone();
@@ -167,7 +167,7 @@ fn one_spoiled_mark_is_covered_by_the_other_and_two_are_refused() {
 }
 
 #[test]
-fn a_torn_tail_is_cleared_and_the_log_goes_on() {
+fn torn_tail_is_zeroed_and_appends_continue() {
     let small = small_log(MarkAt::GroupBefore);
     let mut bytes = small.bytes.clone();
     // The first record of the last group never reached the disk, the second did.
@@ -186,7 +186,7 @@ fn a_torn_tail_is_cleared_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_cut_file_gets_its_length_back() {
+fn truncated_segment_is_restored_to_full_length() {
     let small = small_log(MarkAt::GroupBefore);
     small.disk.set_bytes(FILE, &small.bytes[..small.ends[11] + 3]);
     let wal = open(&small.disk);
@@ -196,7 +196,7 @@ fn a_cut_file_gets_its_length_back() {
 }
 
 #[test]
-fn a_log_that_was_read_back_is_below_the_mark_before_it_answers() {
+fn open_advances_the_mark_to_the_recovered_end() {
     // The last group was in the page cache only when the process was killed. Once a member has started with it, it counts.
     let small = small_log(MarkAt::GroupBefore);
     drop(open(&small.disk));
@@ -206,7 +206,7 @@ fn a_log_that_was_read_back_is_below_the_mark_before_it_answers() {
 }
 
 #[test]
-fn a_newer_format_is_refused_by_name() {
+fn newer_format_is_rejected_with_a_remedy() {
     let small = small_log(MarkAt::LastGroup);
     let mut bytes = small.bytes.clone();
     bytes[16..20].copy_from_slice(&(FORMAT + 1).to_le_bytes());
@@ -228,38 +228,38 @@ fn a_newer_format_is_refused_by_name() {
 }
 
 #[test]
-fn records_of_another_log_do_not_count() {
+fn records_with_another_salt_are_rejected() {
     let small = small_log(MarkAt::LastGroup);
     let other = Salt::new([9; 16]);
-    assert!(Frame::read(&small.bytes[DATA_AT as usize..], &small.header.salt).is_some());
-    assert!(Frame::read(&small.bytes[DATA_AT as usize..], &other).is_none());
+    assert!(Frame::read(&small.bytes[DATA_OFFSET as usize..], &small.header.salt).is_some());
+    assert!(Frame::read(&small.bytes[DATA_OFFSET as usize..], &other).is_none());
 }
 
 /// Several segments: a missing, foreign or shortened one is refused.
 #[test]
-fn a_missing_or_foreign_segment_is_refused() {
+fn missing_foreign_or_corrupt_segment_is_rejected() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     for entry in entries(1, 0..60, &[7; 500]) {
         append(&wal, vec![entry]);
     }
     wal.close().unwrap();
-    let count = disk.names().unwrap().iter().filter(|name| name.ends_with(".seg")).count() as u64;
+    let count = disk.list().unwrap().iter().filter(|name| name.ends_with(".seg")).count() as u64;
     assert!(count >= 4, "{count} segments");
     assert!(recover(&disk).is_ok());
     type Damage = fn(&FakeDisk, &str);
     let damage: [(&str, Damage); 3] = [
         ("is gone", |disk, name| disk.remove(name).unwrap()),
         ("is foreign", |disk, name| {
-            let mut header = Header::read(&disk.bytes(name)).unwrap();
+            let mut header = SegmentHeader::read(&disk.bytes(name)).unwrap();
             header.salt = Salt::new([0x55; 16]);
             let mut bytes = small_log(MarkAt::LastGroup).bytes;
-            bytes[..136].copy_from_slice(&header.bytes());
+            bytes[..136].copy_from_slice(&header.encode());
             disk.set_bytes(name, &bytes);
         }),
         ("has a flipped bit", |disk, name| {
             let mut bytes = disk.bytes(name);
-            bytes[DATA_AT as usize + 100] ^= 1;
+            bytes[DATA_OFFSET as usize + 100] ^= 1;
             disk.set_bytes(name, &bytes);
         }),
     ];

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::sync::Mutex;
 
 use super::*;
-use crate::log::disk::fake::Flush;
+use crate::log::disk::fake::FlushMode;
 
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
@@ -15,11 +15,17 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// A log, and why it has ended the process.
-fn open_watched(disk: &FakeDisk) -> (Wal, Arc<Mutex<Vec<String>>>) {
+fn open_recording_fatal(disk: &FakeDisk) -> (Wal, Arc<Mutex<Vec<String>>>) {
     let fatal = Arc::new(Mutex::new(Vec::new()));
     let reasons = Arc::clone(&fatal);
     let on_fatal = Arc::new(move |error: io::Error| reasons.lock().unwrap().push(error.to_string()));
-    let wal = open_with(disk, Options { on_fatal, ..small() });
+    let wal = open_with(
+        disk,
+        WalOptions {
+            on_fatal,
+            ..small_options()
+        },
+    );
     append(&wal, vec![entry(1, 0, b"before")]);
     (wal, fatal)
 }
@@ -34,21 +40,21 @@ fn fill(wal: &Wal, from: u64) -> mpsc::Receiver<io::Result<()>> {
 }
 
 #[test]
-fn a_full_disk_stops_answers_and_writes_resume_by_themselves() {
+fn full_disk_pauses_writes_until_space_is_freed() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     append(&wal, vec![entry(1, 0, b"before")]);
-    disk.set_capacity(disk.used() + 8 * 1024);
-    let answers = fill(&wal, 1);
+    disk.set_capacity(disk.used_bytes() + 8 * 1024);
+    let results = fill(&wal, 1);
     wait_until("the log waits for space", || wal.metrics().waiting_for_space);
-    assert!(!wal.poisoned());
-    let answered_while_full = answers.try_iter().inspect(|outcome| assert!(outcome.is_ok())).count();
-    assert!(answered_while_full < 20);
+    assert!(!wal.is_poisoned());
+    let acked_while_full = results.try_iter().inspect(|outcome| assert!(outcome.is_ok())).count();
+    assert!(acked_while_full < 20);
     assert_eq!(read_all(&wal).len(), 21, "reads go on");
     disk.set_capacity(u64::MAX);
-    for _ in answered_while_full..20 {
-        let answer = answers.recv_timeout(Duration::from_secs(20));
-        answer.expect("answered once there is space").unwrap();
+    for _ in acked_while_full..20 {
+        let result = results.recv_timeout(Duration::from_secs(20));
+        result.expect("answered once there is space").unwrap();
     }
     assert!(!wal.metrics().waiting_for_space);
     wal.close().unwrap();
@@ -57,22 +63,22 @@ fn a_full_disk_stops_answers_and_writes_resume_by_themselves() {
 
 /// Every connection takes a descriptor; the log then waits for one, as it does for space.
 #[test]
-fn a_log_without_a_descriptor_for_its_next_segment_waits_for_one() {
+fn rollover_waits_for_a_file_descriptor() {
     let disk = FakeDisk::new();
-    let (wal, fatal) = open_watched(&disk);
-    disk.set_descriptors(false);
+    let (wal, fatal) = open_recording_fatal(&disk);
+    disk.set_has_descriptors(false);
     // Far more than one segment holds.
-    let answers = fill(&wal, 1);
+    let results = fill(&wal, 1);
     let more = fill(&wal, 21);
     wait_until("the log waits for a descriptor", || {
-        wal.metrics().waiting_for_space || wal.poisoned()
+        wal.metrics().waiting_for_space || wal.is_poisoned()
     });
-    assert!(!wal.poisoned(), "{:?}", fatal.lock().unwrap());
-    disk.set_descriptors(true);
-    for answers in [answers, more] {
+    assert!(!wal.is_poisoned(), "{:?}", fatal.lock().unwrap());
+    disk.set_has_descriptors(true);
+    for results in [results, more] {
         for _ in 0..20 {
-            let answer = answers.recv_timeout(Duration::from_secs(20));
-            answer.expect("answered once there is a descriptor").unwrap();
+            let result = results.recv_timeout(Duration::from_secs(20));
+            result.expect("answered once there is a descriptor").unwrap();
         }
     }
     wal.close().unwrap();
@@ -81,41 +87,41 @@ fn a_log_without_a_descriptor_for_its_next_segment_waits_for_one() {
 }
 
 #[test]
-fn closing_a_log_that_waits_for_space_reports_it_and_keeps_what_was_answered() {
+fn close_on_a_full_disk_fails_and_keeps_acknowledged_writes() {
     let disk = FakeDisk::new();
-    let (wal, fatal) = open_watched(&disk);
-    disk.set_capacity(disk.used());
-    let answers = fill(&wal, 1);
+    let (wal, fatal) = open_recording_fatal(&disk);
+    disk.set_capacity(disk.used_bytes());
+    let results = fill(&wal, 1);
     wait_until("the log waits for space", || wal.metrics().waiting_for_space);
     let error = wal.close().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
-    let outcomes: Vec<_> = answers.try_iter().collect();
+    let outcomes: Vec<_> = results.try_iter().collect();
     assert_eq!(outcomes.len(), 20, "every request has an answer");
-    let answered = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
+    let acked = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
     assert!(fatal.lock().unwrap().is_empty(), "a full disk is no reason to exit");
     disk.set_capacity(u64::MAX);
     let kept = read_all(&open(&disk)).len();
-    assert!(kept > answered, "{kept} entries, {answered} answered and the first");
+    assert!(kept > acked, "{kept} entries, {acked} answered and the first");
 }
 
 #[test]
-fn a_failed_flush_is_fatal_and_never_tried_again() {
+fn failed_flush_is_fatal_and_never_retried() {
     let disk = FakeDisk::new();
-    let (wal, fatal) = open_watched(&disk);
+    let (wal, fatal) = open_recording_fatal(&disk);
     // Otherwise the flush that fails could be that of the next segment, which is prepared on another thread: its name is flushed last.
     wait_until("the next segment is prepared", || {
         disk.durable_names().iter().any(|name| name.ends_with(".spare"))
     });
-    disk.set_flush(Flush::Fails);
+    disk.set_flush(FlushMode::Fails);
     let error = wait(|done| wal.append(vec![entry(1, 1, b"lost")], done)).unwrap_err();
     assert!(error.to_string().contains("input/output error"), "{error}");
     // The disk works again, but what the page cache holds can't be known.
-    disk.set_flush(Flush::Honest);
+    disk.set_flush(FlushMode::Normal);
     let fsyncs = wal.metrics().fsyncs;
-    let refused = wait(|done| wal.save_vote(vote(9), done)).unwrap_err();
-    assert!(refused.to_string().contains("restart the process"), "{refused}");
+    let rejected = wait(|done| wal.save_vote(vote(9), done)).unwrap_err();
+    assert!(rejected.to_string().contains("restart the process"), "{rejected}");
     wait_until("the log reports the failure", || !fatal.lock().unwrap().is_empty());
-    assert!(wal.poisoned());
+    assert!(wal.is_poisoned());
     assert_eq!(wal.metrics().fsyncs, fsyncs);
     assert!(wal.close().is_err());
     assert_eq!(fatal.lock().unwrap().len(), 1, "reported once");
@@ -123,18 +129,18 @@ fn a_failed_flush_is_fatal_and_never_tried_again() {
 }
 
 #[test]
-fn an_entry_that_changed_on_disk_is_reported_when_read() {
+fn reading_a_corrupt_entry_reports_its_location() {
     let disk = FakeDisk::new();
     let wal = open_without_cache(&disk);
     append(&wal, vec![entry(1, 0, b"zero"), entry(1, 1, b"one")]);
     let name = "00000000000000000001.seg";
     let mut bytes = disk.bytes(name);
-    let at = bytes.windows(4).position(|window| window == b"zero").unwrap();
-    bytes[at] ^= 1;
+    let offset = bytes.windows(4).position(|window| window == b"zero").unwrap();
+    bytes[offset] ^= 1;
     disk.set_bytes(name, &bytes);
     let error = wal.read(0..2, usize::MAX).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidData);
-    let place = "entry 0 is unreadable in fake/00000000000000000001.seg at byte 12288";
-    assert!(error.to_string().contains(place), "{error}");
+    let expected = "entry 0 is unreadable in fake/00000000000000000001.seg at byte 12288";
+    assert!(error.to_string().contains(expected), "{error}");
     assert_eq!(wal.read(1..2, usize::MAX).unwrap(), [entry(1, 1, b"one")]);
 }

@@ -2,9 +2,9 @@
 //! bytes were computed apart from this code (from the layout in the module docs, with a bitwise CRC32C).
 
 use super::*;
-use crate::log::group::Group;
+use crate::log::group::WriteGroup;
 use crate::log::record::{Frame, Record, Salt};
-use crate::log::segment::{Header, Mark};
+use crate::log::segment::{Mark, SegmentHeader};
 
 const SALT: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 const ID: LogId = LogId {
@@ -25,7 +25,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// One group with every kind of record; the last one carries the flag that closes the group.
 #[test]
-fn records() {
+fn record_encoding_is_stable() {
     let expected: [(Record<'_>, &str); 8] = [
         (
             Record::Entry { id: ID, payload: b"hi" },
@@ -65,7 +65,7 @@ fn records() {
         ),
     ];
     let salt = Salt::new(SALT);
-    let mut group = Group::default();
+    let mut group = WriteGroup::default();
     for (record, _) in &expected {
         group.push(9, record);
     }
@@ -74,15 +74,15 @@ fn records() {
     for (position, (record, expected)) in expected.iter().enumerate() {
         let frame = Frame::read(bytes, &salt).unwrap();
         assert_eq!(hex(&bytes[..frame.length]), *expected, "{record:?}");
-        assert_eq!((frame.group, frame.closes, frame.record()), (9, position == 7, Some(*record)));
+        assert_eq!((frame.group, frame.is_last, frame.record()), (9, position == 7, Some(*record)));
         bytes = &bytes[frame.length..];
     }
     assert!(bytes.is_empty());
 }
 
 #[test]
-fn header() {
-    let header = Header {
+fn header_encoding_is_stable() {
+    let header = SegmentHeader {
         capacity: 65536,
         sequence: 6,
         salt: Salt::new(SALT),
@@ -93,12 +93,12 @@ fn header() {
         committed: None,
     };
     let expected = "6b76666c2d77616c10ebb193880000000100000000000100000000000600000000000000000102030405060708090a0b0c0d0e0f080000000000000004000000000000000101000000000000000200000000000000030000000000000001040000000000000003050000000000000000000000000000000000000000000000000000000000000000";
-    assert_eq!(hex(&header.bytes()), expected);
-    assert_eq!(Header::read(&header.bytes()), Ok(header));
+    assert_eq!(hex(&header.encode()), expected);
+    assert_eq!(SegmentHeader::read(&header.encode()), Ok(header));
 }
 
 #[test]
-fn marks() {
+fn mark_encoding_is_stable() {
     let salt = Salt::new(SALT);
     let expected = [
         (
@@ -119,7 +119,7 @@ fn marks() {
         ),
     ];
     for (mark, expected) in expected {
-        assert_eq!(hex(&mark.bytes(&salt)), expected);
-        assert_eq!(Mark::read(&mark.bytes(&salt), &salt), Some(mark));
+        assert_eq!(hex(&mark.encode(&salt)), expected);
+        assert_eq!(Mark::read(&mark.encode(&salt), &salt), Some(mark));
     }
 }

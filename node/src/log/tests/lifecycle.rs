@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex};
 
 use super::*;
 use crate::log::OpenError;
-use crate::log::segment::Standing;
-use crate::log::state::State;
-use crate::log::table::{Place, Table};
+use crate::log::entry_table::{EntryLocation, EntryTable};
+use crate::log::segment::LogMeta;
+use crate::log::state::WalState;
 
 #[test]
-fn a_new_log_is_empty_and_stays_empty_when_reopened() {
+fn new_log_is_empty_after_reopening() {
     let directory = tempfile::tempdir().unwrap();
     for _ in 0..2 {
-        let wal = Wal::open(&directory.path().join("raft"), small()).unwrap();
+        let wal = Wal::open(&directory.path().join("raft"), small_options()).unwrap();
         assert_eq!((wal.vote(), wal.committed(), wal.last(), wal.purged()), (None, None, None, None));
         assert_eq!(read_all(&wal), []);
         wal.close().unwrap();
@@ -21,12 +21,12 @@ fn a_new_log_is_empty_and_stays_empty_when_reopened() {
 }
 
 #[test]
-fn entries_can_be_read_at_once_and_after_reopening_from_disk() {
+fn entries_are_readable_immediately_and_after_reopening() {
     let directory = tempfile::tempdir().unwrap();
     let written: Vec<Entry> = (0..500)
         .map(|index| entry(1, index, &vec![index as u8; (index * 7 % 300) as usize]))
         .collect();
-    let wal = Wal::open(directory.path(), small()).unwrap();
+    let wal = Wal::open(directory.path(), small_options()).unwrap();
     let (sender, receiver) = mpsc::channel();
     for chunk in written.chunks(7) {
         let sender = sender.clone();
@@ -38,7 +38,7 @@ fn entries_can_be_read_at_once_and_after_reopening_from_disk() {
     assert!(receiver.iter().all(|outcome| outcome.is_ok()));
     wal.close().unwrap();
 
-    let wal = Wal::open(directory.path(), small()).unwrap();
+    let wal = Wal::open(directory.path(), small_options()).unwrap();
     assert_eq!(read_all(&wal), written);
     assert_eq!(wal.read(100..103, usize::MAX).unwrap(), written[100..103]);
     assert_eq!(wal.read(100..200, 1).unwrap(), written[100..101], "however small the limit");
@@ -48,11 +48,11 @@ fn entries_can_be_read_at_once_and_after_reopening_from_disk() {
 }
 
 #[test]
-fn a_cache_smaller_than_the_log_reads_the_rest_from_disk() {
+fn uncached_entries_are_read_from_disk() {
     let disk = FakeDisk::new();
-    let options = Options {
+    let options = WalOptions {
         cache_bytes: 500,
-        ..small()
+        ..small_options()
     };
     let wal = open_with(&disk, options);
     let written: Vec<Entry> = (0..200).map(|index| entry(2, index, &[index as u8; 50])).collect();
@@ -64,7 +64,7 @@ fn a_cache_smaller_than_the_log_reads_the_rest_from_disk() {
 }
 
 #[test]
-fn vote_and_commit_index_survive() {
+fn vote_and_commit_index_survive_reopening() {
     let directory = tempfile::tempdir().unwrap();
     let votes = [
         vote(1),
@@ -80,22 +80,22 @@ fn vote_and_commit_index_survive() {
         },
     ];
     for (index, saved) in votes.into_iter().enumerate() {
-        let wal = Wal::open(directory.path(), small()).unwrap();
+        let wal = Wal::open(directory.path(), small_options()).unwrap();
         wait(|done| wal.save_vote(saved, done)).unwrap();
         append(&wal, vec![entry(1, index as u64, b"x")]);
         wal.save_committed(Some(id(1, index as u64)));
         wal.close().unwrap();
-        let wal = Wal::open(directory.path(), small()).unwrap();
+        let wal = Wal::open(directory.path(), small_options()).unwrap();
         assert_eq!((wal.vote(), wal.committed()), (Some(saved), Some(id(1, index as u64))));
     }
 }
 
 #[test]
-fn an_idle_log_flushes_mark_and_commit_index_once_and_then_rests() {
+fn idle_log_flushes_mark_and_commit_index_only_once() {
     let disk = FakeDisk::new();
-    let options = Options {
+    let options = WalOptions {
         idle_flush: Duration::from_millis(1),
-        ..small()
+        ..small_options()
     };
     let wal = open_with(&disk, options);
     append(&wal, vec![entry(1, 0, b"x")]);
@@ -113,7 +113,7 @@ fn an_idle_log_flushes_mark_and_commit_index_once_and_then_rests() {
 }
 
 #[test]
-fn a_truncated_tail_is_replaced_and_stays_replaced() {
+fn truncation_survives_reopening() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     append(&wal, entries(1, 0..10, b"old"));
@@ -133,34 +133,34 @@ fn a_truncated_tail_is_replaced_and_stays_replaced() {
 }
 
 #[test]
-fn truncating_and_appending_without_waiting_keeps_the_newest_entry_of_each_index() {
+fn pipelined_truncations_and_appends_keep_the_newest_entries() {
     let disk = FakeDisk::new();
     // A cache of nothing: reads go to the places that the writer reported.
     let wal = open_without_cache(&disk);
-    let of = |term: u64| entries(term, 0..3, &term.to_le_bytes());
+    let term_entries = |term: u64| entries(term, 0..3, &term.to_le_bytes());
     for term in 1..200 {
         wal.truncate_after(None, Box::new(|outcome| outcome.unwrap()));
-        wal.append(of(term), Box::new(|outcome| outcome.unwrap()));
+        wal.append(term_entries(term), Box::new(|outcome| outcome.unwrap()));
     }
     append(&wal, vec![]);
-    assert_eq!(read_all(&wal), of(199));
+    assert_eq!(read_all(&wal), term_entries(199));
 }
 
 #[test]
-fn a_late_report_about_a_truncated_entry_does_not_stand_for_its_successor() {
-    let mut state = State::new(Standing::default(), Table::default(), BTreeMap::new(), 0);
+fn late_write_of_a_truncated_entry_does_not_evict_its_replacement() {
+    let mut state = WalState::new(LogMeta::default(), EntryTable::default(), BTreeMap::new(), 0);
     assert!(state.append(vec![entry(1, 0, b"old")]).is_ok());
     assert!(state.truncate_after(None).is_ok());
     assert!(state.append(vec![entry(2, 0, b"new")]).is_ok());
     // Only now does the writer say where the old one went.
-    let place = Place::at(1, 12288, 44, 0).unwrap();
-    state.written([(0, place)].into_iter());
+    let location = EntryLocation::new(1, 12288, 44, 0).unwrap();
+    state.mark_written([(0, location)].into_iter());
     let (_, cached) = state.find(0..1, usize::MAX);
     assert_eq!(cached, [entry(2, 0, b"new")], "it left the cache before it was written");
 }
 
 #[test]
-fn a_purge_beyond_the_end_moves_the_log_there() {
+fn purge_beyond_the_end_advances_the_last_log_id() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     append(&wal, entries(1, 0..5, b"x"));
@@ -179,7 +179,7 @@ fn a_purge_beyond_the_end_moves_the_log_there() {
 }
 
 #[test]
-fn requests_that_do_not_fit_are_refused_with_the_reason_and_change_nothing() {
+fn invalid_requests_are_rejected_and_change_nothing() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     append(&wal, entries(1, 0..5, b"x"));
@@ -188,10 +188,10 @@ fn requests_that_do_not_fit_are_refused_with_the_reason_and_change_nothing() {
     assert!(gap.to_string().contains("the next index is 5"), "{gap}");
     let inside = wait(|done| wal.append(vec![entry(1, 5, b"x"), entry(1, 5, b"x")], done)).unwrap_err();
     assert!(inside.to_string().contains("the next index is 6"), "{inside}");
-    let cut = wait(|done| wal.truncate_after(Some(id(1, 1)), done)).unwrap_err();
-    assert!(cut.to_string().contains("purged"), "{cut}");
+    let truncated = wait(|done| wal.truncate_after(Some(id(1, 1)), done)).unwrap_err();
+    assert!(truncated.to_string().contains("purged"), "{truncated}");
     assert_eq!(wal.last(), Some(id(1, 4)));
-    assert!(!wal.poisoned());
+    assert!(!wal.is_poisoned());
     let wal = Wal::clone(&wal);
     wal.clone().close().unwrap();
     let closed = wait(|done| wal.save_vote(vote(1), done)).unwrap_err();
@@ -203,7 +203,7 @@ fn callbacks_run_in_order() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     let order = Arc::new(Mutex::new(Vec::new()));
-    let note = |number: u64| -> Done {
+    let callback = |number: u64| -> WriteCallback {
         let order = Arc::clone(&order);
         Box::new(move |outcome| {
             outcome.unwrap();
@@ -212,9 +212,9 @@ fn callbacks_run_in_order() {
     };
     for number in 0..300 {
         match number % 3 {
-            0 => wal.append(vec![entry(1, number / 3, b"x")], note(number)),
-            1 => wal.save_vote(vote(number), note(number)),
-            _ => wal.append(vec![], note(number)),
+            0 => wal.append(vec![entry(1, number / 3, b"x")], callback(number)),
+            1 => wal.save_vote(vote(number), callback(number)),
+            _ => wal.append(vec![], callback(number)),
         }
     }
     wal.close().unwrap();
@@ -222,15 +222,15 @@ fn callbacks_run_in_order() {
 }
 
 #[test]
-fn a_callback_may_hold_the_last_handle() {
+fn callback_can_drop_the_last_handle() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     let (sender, receiver) = mpsc::channel();
-    let held = wal.clone();
+    let handle = wal.clone();
     wal.append(
         vec![entry(1, 0, b"x")],
         Box::new(move |outcome| {
-            drop(held);
+            drop(handle);
             drop(sender.send(outcome));
         }),
     );
@@ -239,14 +239,14 @@ fn a_callback_may_hold_the_last_handle() {
 }
 
 #[test]
-fn options_that_cannot_work_are_named() {
+fn invalid_option_is_named_in_the_error() {
     let directory = tempfile::tempdir().unwrap();
-    let options = Options {
+    let options = WalOptions {
         segment_bytes: 1,
-        ..small()
+        ..small_options()
     };
     let error = Wal::open(directory.path(), options).map(drop).unwrap_err();
-    let OpenError::Option { option, found, .. } = error else {
+    let OpenError::InvalidOption { option, found, .. } = error else {
         panic!("{error}");
     };
     assert_eq!((option, found), ("segment_bytes", 1));

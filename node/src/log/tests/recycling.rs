@@ -4,11 +4,11 @@ use super::*;
 use crate::log::disk::Disk;
 
 fn files(disk: &FakeDisk, suffix: &str) -> Vec<String> {
-    disk.names().unwrap().into_iter().filter(|name| name.ends_with(suffix)).collect()
+    disk.list().unwrap().into_iter().filter(|name| name.ends_with(suffix)).collect()
 }
 
 #[test]
-fn a_log_that_is_purged_as_it_grows_reuses_its_segments() {
+fn purged_segments_are_reused() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     for index in 0..2000_u64 {
@@ -25,16 +25,16 @@ fn a_log_that_is_purged_as_it_grows_reuses_its_segments() {
     assert!(files(&disk, ".spare").len() <= 3, "{:?}", files(&disk, ""));
     let wal = open(&disk);
     assert_eq!(read_all(&wal), expected);
-    assert!(files(&disk, ".spare").len() <= small().spare_segments);
+    assert!(files(&disk, ".spare").len() <= small_options().spare_segments);
 }
 
 #[test]
-fn a_log_with_larger_segments_opens_and_drops_its_spares() {
+fn spares_of_another_segment_size_are_deleted() {
     let disk = FakeDisk::new();
-    let large = Options {
+    let large = WalOptions {
         segment_bytes: 64 * 1024,
         first_segment_bytes: 64 * 1024,
-        ..small()
+        ..small_options()
     };
     let wal = open_with(&disk, large);
     let written = entries(1, 0..600, &[0x5A; 500]);
@@ -51,11 +51,11 @@ fn a_log_with_larger_segments_opens_and_drops_its_spares() {
 }
 
 #[test]
-fn a_reused_segment_begins_with_what_it_held_before_behind_its_end() {
+fn stale_records_in_a_reused_segment_are_ignored() {
     let disk = FakeDisk::new();
-    let options = Options {
+    let options = WalOptions {
         spare_segments: 3,
-        ..small()
+        ..small_options()
     };
     let wal = open_with(&disk, options);
     for entry in entries(1, 0..100, &[0x5A; 100]) {
@@ -68,9 +68,9 @@ fn a_reused_segment_begins_with_what_it_held_before_behind_its_end() {
 
     // Into a reused segment, with records of the same length: the remains line up with the new ones.
     let wal = open(&disk);
-    let remains = |name: &String| disk.bytes(name).windows(50).any(|window| window == [0x5A; 50]);
+    let has_stale_data = |name: &String| disk.bytes(name).windows(50).any(|window| window == [0x5A; 50]);
     let mut next = 100;
-    while next < 110 || !files(&disk, ".seg").last().is_some_and(remains) {
+    while next < 110 || !files(&disk, ".seg").last().is_some_and(has_stale_data) {
         assert!(next < 400, "no segment is reused: {:?}", files(&disk, ""));
         append(&wal, vec![entry(2, next, &[0xA5; 100])]);
         next += 1;
@@ -85,7 +85,7 @@ fn a_reused_segment_begins_with_what_it_held_before_behind_its_end() {
 }
 
 #[test]
-fn an_entry_larger_than_a_segment_gets_a_segment_of_its_own() {
+fn oversized_entry_gets_a_larger_segment() {
     let disk = FakeDisk::new();
     let wal = open(&disk);
     let large = entry(1, 1, &vec![3; 100_000]);
@@ -95,11 +95,11 @@ fn an_entry_larger_than_a_segment_gets_a_segment_of_its_own() {
 }
 
 #[test]
-fn one_request_larger_than_a_group_is_split_and_answered_once() {
+fn request_larger_than_a_group_is_split() {
     let disk = FakeDisk::new();
-    let options = Options {
+    let options = WalOptions {
         group_bytes: 1000,
-        ..small()
+        ..small_options()
     };
     let wal = open_with(&disk, options);
     append(&wal, entries(1, 0..100, &[9; 200]));
@@ -109,21 +109,21 @@ fn one_request_larger_than_a_group_is_split_and_answered_once() {
 }
 
 #[test]
-fn readers_of_purged_entries_see_old_bytes_or_none_but_no_error() {
+fn reads_during_purges_return_valid_entries() {
     let disk = FakeDisk::new();
     let wal = open_without_cache(&disk);
     std::thread::scope(|scope| {
         let reader = scope.spawn({
             let wal = wal.clone();
             move || {
-                let mut seen = 0;
+                let mut count = 0;
                 while wal.last().is_none_or(|last| last.index < 1999) {
                     for entry in wal.read(0..u64::MAX, 4000).unwrap() {
                         assert_eq!(entry.payload, entry.id.index.to_le_bytes().repeat(20));
-                        seen += 1;
+                        count += 1;
                     }
                 }
-                seen
+                count
             }
         });
         for index in 0..2000_u64 {

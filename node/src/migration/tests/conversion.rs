@@ -5,12 +5,15 @@ use std::fs;
 use bytes::Bytes;
 use kvfleet_api::tenant::{Access, RateLimit};
 
-use super::{Directory, must_succeed};
+use super::{TestDir, must_succeed};
 use crate::{
     log::{Entry, LogId, ReadOnlyLog},
-    migration::{entry, new_rows::Survey, old_rows::OldRows, row},
-    raft::Logged,
-    state::{Applied, Body, Bound, Command, Condition, Digest, Input, Kind, Machine, Operation, Proposal, Put, TenantId, Ttl, keys},
+    migration::{entry, new_rows::RowScan, old_rows::OldRows, row},
+    raft::LoggedEntry,
+    state::{
+        Command, CommittedEntry, Condition, Digest, EntryBody, EntryId, Kind, Machine, Operation, Proposal, Put, TenantId, Ttl, WorkLimit,
+        keys,
+    },
     storage::{FjallStore, Keyspace, Row},
 };
 
@@ -18,7 +21,7 @@ use crate::{
 const BATCH_END: &[u8] = b"FJL\x03";
 
 fn hex(text: &str) -> Bytes {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+    let byte = |offset| u8::from_str_radix(&text[offset..offset + 2], 16).unwrap();
     (0..text.len()).step_by(2).map(byte).collect()
 }
 
@@ -29,17 +32,17 @@ fn command(old: &str) -> Command {
     *command
 }
 
-fn input(Entry { id, payload }: Entry) -> Input {
+fn input(Entry { id, payload }: Entry) -> CommittedEntry {
     let payload = entry::convert(&payload).unwrap();
-    let body = match Logged::read(payload.clone()) {
-        Logged::Blank => Body::Blank,
-        Logged::Proposal(proposal) => Body::Proposal(proposal),
-        Logged::Membership { .. } => Body::Membership(payload),
+    let body = match LoggedEntry::decode(payload.clone()) {
+        LoggedEntry::Blank => EntryBody::Blank,
+        LoggedEntry::Proposal(proposal) => EntryBody::Proposal(proposal),
+        LoggedEntry::Membership { .. } => EntryBody::Membership(payload),
         other => panic!("{other:?}"),
     };
     let (term, index) = (id.term, id.index);
-    let id = Applied { term, index };
-    Input { id, body }
+    let id = EntryId { term, index };
+    CommittedEntry { id, body }
 }
 
 /// `ttl_cursor` is only a lower bound for the next sweep. It is in no digest, and may differ between members.
@@ -51,7 +54,7 @@ fn comparable(rows: impl Iterator<Item = Result<Row, crate::storage::StoreError>
 /// the states around large batches (sweeps, reaps, large values), the last ones (the key quota), and a sample of the others.
 #[test]
 fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
-    let old = Directory::old();
+    let old = TestDir::release_0_1();
     let journal_path = old.path("sm/0/0.jnl");
     drop(OldRows::open(&old.path("sm")).unwrap());
     let journal = fs::read(&journal_path).unwrap();
@@ -59,7 +62,7 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
         .windows(BATCH_END.len())
         .enumerate()
         .filter(|(_, bytes)| *bytes == BATCH_END);
-    let ends: Vec<usize> = ends.map(|(at, _)| at + BATCH_END.len()).collect();
+    let ends: Vec<usize> = ends.map(|(offset, _)| offset + BATCH_END.len()).collect();
     let is_chosen = |number: usize| number % 200 == 1 || number + 5 > ends.len() || ends[number] - ends[number - 1] > 600;
 
     let folder = tempfile::tempdir().unwrap();
@@ -73,9 +76,9 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
         let applied = rows.applied_index().unwrap().unwrap();
         let batch = std::iter::from_fn(|| inputs.next_if(|input| input.id.index <= applied));
         machine.apply(batch.collect()).unwrap();
-        let survey = Survey::of(&rows).unwrap();
+        let scan = RowScan::of(&rows).unwrap();
         for keyspace in Keyspace::ALL {
-            let (converted, replayed) = (comparable(survey.rows(&rows, keyspace)), comparable(views.latest().rows(keyspace)));
+            let (converted, replayed) = (comparable(scan.rows(&rows, keyspace)), comparable(views.latest().rows(keyspace)));
             assert_eq!(converted, replayed, "{keyspace:?} after entry {applied}");
             in_reap |= keyspace == Keyspace::Tenants && converted.iter().any(|(key, next)| key[0] == b'g' && next.len() > 4);
         }
@@ -87,7 +90,7 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
 
 /// Members that later versions migrate must get the same bytes as those that this one migrates.
 #[test]
-fn the_converted_bytes_never_change() {
+fn converted_bytes_are_stable() {
     let tenant = hex("010461636d650108070175036e2f740304058080808004c0843d80048080408008e1d4030002");
     let converted = row::convert(Keyspace::Tenants, &keys::tenant_config(TenantId(9)), &tenant, Digest::default());
     let limits = "08808080800410c0843d1880042080804028800830e0d4034002620808c0843d10c0843d";
@@ -113,7 +116,7 @@ fn commands_keep_their_fields() {
         condition: Condition::Revision(42),
     };
     let old = "01fbd095ffbc3101ac02046b2fc3a9030103612f6201016e017604fbd095ffbc31042a010200ff";
-    assert_eq!(command(old), Command::one(TenantId(300), Operation::Put(put.clone())));
+    assert_eq!(command(old), Command::single(TenantId(300), Operation::Put(put.clone())));
     let never = Put {
         kind: Kind::Json,
         ttl: Ttl::Never,
@@ -121,8 +124,8 @@ fn commands_keep_their_fields() {
         ..put
     };
     let old = "01fbd095ffbc3101ac02046b2fc3a9020103612f6201016e01760202010200ff";
-    assert_eq!(command(old), Command::one(TenantId(300), Operation::Put(never)));
-    let limit = Bound {
+    assert_eq!(command(old), Command::single(TenantId(300), Operation::Put(never)));
+    let limit = WorkLimit {
         rows: 1_000,
         bytes: u64::MAX,
     };
@@ -137,7 +140,7 @@ fn commands_keep_their_fields() {
 }
 
 #[test]
-fn a_spent_join_token_is_the_same_row_from_the_log_and_from_the_rows() {
+fn spent_join_token_converts_identically_from_log_and_rows() {
     let folder = tempfile::tempdir().unwrap();
     let (mut machine, views) = Machine::open(FjallStore::open(folder.path()).unwrap()).unwrap();
     let id = LogId {
@@ -153,8 +156,8 @@ fn a_spent_join_token_is_the_same_row_from_the_log_and_from_the_rows() {
 }
 
 #[test]
-fn no_truncated_or_extended_entry_is_converted() {
-    let old = Directory::old();
+fn truncated_or_extended_entries_are_rejected() {
+    let old = TestDir::release_0_1();
     let log = ReadOnlyLog::open(&old.path("raft")).unwrap();
     for Entry { payload, .. } in log
         .entries()
@@ -169,7 +172,7 @@ fn no_truncated_or_extended_entry_is_converted() {
 
 #[test]
 fn the_log_keeps_its_ids_vote_commit_index_and_purge_point() {
-    let directory = Directory::old();
+    let directory = TestDir::release_0_1();
     directory.edit_log(|wal| {
         let id = |index| wal.read(index..index + 1, 0).unwrap()[0].id;
         wal.save_committed(Some(id(wal.last().unwrap().index - 3)));
@@ -178,8 +181,8 @@ fn the_log_keeps_its_ids_vote_commit_index_and_purge_point() {
     let old = directory.old_contents();
     directory.migrate().unwrap();
     let new = directory.new_contents();
-    assert!(matches!(old.marks, (Some(_), Some(_), Some(_))));
-    assert_eq!(new.marks, old.marks);
+    assert!(matches!(old.log_meta, (Some(_), Some(_), Some(_))));
+    assert_eq!(new.log_meta, old.log_meta);
     assert!(
         new.entries
             .iter()
@@ -190,8 +193,8 @@ fn the_log_keeps_its_ids_vote_commit_index_and_purge_point() {
 }
 
 #[test]
-fn a_directory_that_never_joined_a_group_becomes_a_blank_one() {
-    let directory = Directory::old();
+fn directory_that_never_joined_a_group_stays_blank() {
+    let directory = TestDir::release_0_1();
     for part in ["raft", "sm/0"] {
         fs::remove_dir_all(directory.path(part)).unwrap();
     }
@@ -202,13 +205,13 @@ fn a_directory_that_never_joined_a_group_becomes_a_blank_one() {
     directory.edit_rows(Keyspace::Meta, |meta| meta.insert(keys::FORMAT, 1_u64.to_be_bytes()).unwrap());
     assert!(!directory.migrate().unwrap().is_empty());
     let new = directory.new_contents();
-    assert_eq!((new.rows.len(), new.entries.len(), new.marks), (1, 0, (None, None, None)));
+    assert_eq!((new.rows.len(), new.entries.len(), new.log_meta), (1, 0, (None, None, None)));
 }
 
 /// 0.1.0 rebuilds lost rows from a log that was never purged.
 #[test]
 fn a_complete_log_without_rows_is_converted() {
-    let directory = Directory::old();
+    let directory = TestDir::release_0_1();
     fs::remove_dir_all(directory.path("sm")).unwrap();
     directory.migrate().unwrap();
     let new = directory.new_contents();

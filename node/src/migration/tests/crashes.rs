@@ -4,26 +4,26 @@ use std::fs;
 
 use bytes::Bytes;
 
-use super::{Directory, Step, must_succeed, names, small_volume};
+use super::{MigrationStep, TestDir, list_sorted, must_succeed, small_volume};
 use crate::{
     log::{Entry, LogId},
     migration::{self, entry},
 };
 
 /// Migrates the directory, and returns a copy of it at each step.
-fn copies_at_each_step(directory: &Directory) -> Vec<(Step, Directory)> {
+fn copies_at_each_step(directory: &TestDir) -> Vec<(MigrationStep, TestDir)> {
     let mut copies = Vec::new();
     migration::run(&directory.open(), small_volume, |step| copies.push((step, directory.copy()))).unwrap();
     copies
 }
 
-fn killed_at(wanted: Step) -> Directory {
-    let copies = copies_at_each_step(&Directory::old());
-    copies.into_iter().find(|(step, _)| *step == wanted).unwrap().1
+fn killed_at(target: MigrationStep) -> TestDir {
+    let copies = copies_at_each_step(&TestDir::release_0_1());
+    copies.into_iter().find(|(step, _)| *step == target).unwrap().1
 }
 
 /// Appends an entry, as a member that runs would.
-fn append(directory: &Directory, payload: &'static [u8]) -> Entry {
+fn append(directory: &TestDir, payload: &'static [u8]) -> Entry {
     let mut appended = None;
     directory.edit_log(|wal| {
         let last = wal.last().unwrap();
@@ -38,26 +38,26 @@ fn append(directory: &Directory, payload: &'static [u8]) -> Entry {
 }
 
 #[test]
-fn the_next_start_reaches_the_same_result_from_every_step() {
-    let directory = Directory::old();
+fn restart_after_any_step_gives_the_same_result() {
+    let directory = TestDir::release_0_1();
     let old = directory.old_contents();
     let copies = copies_at_each_step(&directory);
     let new = directory.new_contents();
     assert_eq!(copies.len(), 7);
     let mut is_committed = false;
     for (step, copy) in copies {
-        is_committed |= step == Step::Committed;
+        is_committed |= step == MigrationStep::Committed;
         assert!(is_committed || copy.old_contents() == old, "{step:?} changed the old data");
         copy.migrate().unwrap();
         assert!(copy.new_contents() == new, "killed at {step:?}");
-        assert_eq!(names(&copy.path("sm")).len(), 2, "{step:?}");
+        assert_eq!(list_sorted(&copy.path("sm")).len(), 2, "{step:?}");
         assert_eq!(copy.migrate().unwrap(), [], "{step:?}");
     }
 }
 
 #[test]
-fn a_kill_while_the_old_log_is_removed_changes_nothing() {
-    let directory = killed_at(Step::NewLogInstalled);
+fn kill_during_removal_of_the_old_log_is_harmless() {
+    let directory = killed_at(MigrationStep::NewLogInstalled);
     fs::remove_dir_all(directory.path("sm/1/migration/old-raft")).unwrap();
     let before = directory.new_contents();
     directory.migrate().unwrap();
@@ -66,8 +66,8 @@ fn a_kill_while_the_old_log_is_removed_changes_nothing() {
 }
 
 #[test]
-fn the_empty_log_of_a_start_between_the_renames_is_replaced() {
-    let directory = killed_at(Step::OldLogMoved);
+fn empty_log_created_between_the_renames_is_replaced() {
+    let directory = killed_at(MigrationStep::OldLogMoved);
     directory.edit_log(|_| {});
     directory.migrate().unwrap();
     assert!(directory.new_contents().entries.len() > 1_000);
@@ -76,7 +76,10 @@ fn the_empty_log_of_a_start_between_the_renames_is_replaced() {
 #[test]
 fn entries_that_another_release_appended_after_a_kill_are_kept() {
     // A sweep in format 1, and a blank entry.
-    for (step, payload) in [(Step::LogWritten, b"\x01\x05\x03\x07".as_slice()), (Step::Committed, b"")] {
+    for (step, payload) in [
+        (MigrationStep::LogWritten, b"\x01\x05\x03\x07".as_slice()),
+        (MigrationStep::Committed, b""),
+    ] {
         let directory = killed_at(step);
         let Entry { id, payload } = append(&directory, payload);
         directory.migrate().unwrap();

@@ -11,25 +11,25 @@ use std::{
 use tokio::time::Instant;
 
 /// A client that connects sends a request's head with it, or within this time on any network.
-const SILENT: Duration = Duration::from_secs(1);
+const SILENT_AFTER: Duration = Duration::from_secs(1);
 /// A client that has taken nothing of its answers for this long does not read.
-const STUCK: Duration = Duration::from_secs(5);
+const STUCK_AFTER: Duration = Duration::from_secs(5);
 /// One that has taken nothing for this long may not.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// One that has not taken all of its answers within this time takes them slowly, perhaps on purpose.
-const DRIP: Duration = Duration::from_secs(10);
+const DRIP_AFTER: Duration = Duration::from_secs(10);
 /// A client that takes nothing for this long is cut off, also when there is room.
-const UNREAD: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The low bits of the word: where the connection stands. The rest is since when, in milliseconds.
 const PHASE_BITS: u32 = 3;
-const PHASE: u64 = (1 << PHASE_BITS) - 1;
+const PHASE_MASK: u64 = (1 << PHASE_BITS) - 1;
 /// No request has come.
 const NEW: u64 = 0;
 /// A request is under way.
 const BUSY: u64 = 1;
 /// Its answer has been handed over, and is not sent yet.
-const ANSWERED: u64 = 2;
+const RESPONDING: u64 = 2;
 /// Between two requests.
 const IDLE: u64 = 3;
 /// Let go.
@@ -37,7 +37,7 @@ const SHED: u64 = 4;
 
 /// Of how little use a connection is, the least first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Use {
+pub(super) enum ShedClass {
     /// It has asked for nothing, and had the time.
     Silent,
     /// It takes no answers.
@@ -52,25 +52,25 @@ pub(super) enum Use {
 
 /// One connection's.
 #[derive(Debug)]
-pub struct Activity {
+pub struct ConnectionActivity {
     epoch: Instant,
-    word: AtomicU64,
+    state: AtomicU64,
     /// Since when a write has waited and nothing was taken, plus one; 0 while none waits.
     blocked: AtomicU64,
     /// Since when answers have waited, plus one; 0 when all are sent.
     unsent: AtomicU64,
 }
 
-impl Activity {
+impl ConnectionActivity {
     pub(crate) fn new(epoch: Instant) -> Self {
-        let activity = Activity {
+        let activity = ConnectionActivity {
             epoch,
-            word: AtomicU64::new(0),
+            state: AtomicU64::new(0),
             blocked: AtomicU64::new(0),
             unsent: AtomicU64::new(0),
         };
-        let word = activity.now() << PHASE_BITS | NEW;
-        activity.word.store(word, Ordering::Relaxed);
+        let state = activity.now() << PHASE_BITS | NEW;
+        activity.state.store(state, Ordering::Relaxed);
         activity
     }
 
@@ -79,26 +79,26 @@ impl Activity {
     }
 
     /// A request begins; false when the connection has been let go, and nothing may begin.
-    pub fn begin(&self) -> bool {
-        self.step(|phase| (phase != SHED).then_some(BUSY))
+    pub fn begin_request(&self) -> bool {
+        self.transition(|phase| (phase != SHED).then_some(BUSY))
     }
 
     /// The answer has been handed over.
-    pub fn answered(&self) {
-        self.step(|phase| (phase == BUSY).then_some(ANSWERED));
+    pub fn response_ready(&self) {
+        self.transition(|phase| (phase == BUSY).then_some(RESPONDING));
     }
 
     /// Tests whether no request is being served and no response is being sent.
     pub(crate) fn is_between_requests(&self) -> bool {
-        matches!(self.word.load(Ordering::Relaxed) & PHASE, NEW | IDLE)
+        matches!(self.state.load(Ordering::Relaxed) & PHASE_MASK, NEW | IDLE)
     }
 
     /// All that was handed over is sent.
-    pub(super) fn flushed(&self) {
-        if self.word.load(Ordering::Relaxed) & PHASE == ANSWERED {
+    pub(super) fn on_flush(&self) {
+        if self.state.load(Ordering::Relaxed) & PHASE_MASK == RESPONDING {
             let now = self.now();
-            let idle = |word: u64| (word & PHASE == ANSWERED).then_some(now << PHASE_BITS | IDLE);
-            let _ = self.word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, idle);
+            let idle = |state: u64| (state & PHASE_MASK == RESPONDING).then_some(now << PHASE_BITS | IDLE);
+            let _ = self.state.fetch_update(Ordering::Relaxed, Ordering::Relaxed, idle);
         }
         if self.unsent.load(Ordering::Relaxed) != 0 {
             self.unsent.store(0, Ordering::Relaxed);
@@ -107,14 +107,14 @@ impl Activity {
     }
 
     /// The client has taken something.
-    pub(super) fn wrote(&self) {
+    pub(super) fn on_write(&self) {
         if self.blocked.load(Ordering::Relaxed) != 0 {
             self.blocked.store(0, Ordering::Relaxed);
         }
     }
 
     /// The client takes nothing at the moment.
-    pub(super) fn write_waits(&self) {
+    pub(super) fn on_write_blocked(&self) {
         for since in [&self.blocked, &self.unsent] {
             if since.load(Ordering::Relaxed) == 0 {
                 since.store(self.now() + 1, Ordering::Relaxed);
@@ -123,54 +123,59 @@ impl Activity {
     }
 
     /// Whether the client has taken nothing for so long that the connection ends.
-    pub fn is_unread(&self) -> bool {
-        self.waited(&self.blocked, self.now()).is_some_and(|waited| waited >= UNREAD)
+    pub fn is_write_timed_out(&self) -> bool {
+        self.elapsed(&self.blocked, self.now())
+            .is_some_and(|elapsed| elapsed >= WRITE_TIMEOUT)
     }
 
-    fn waited(&self, since: &AtomicU64, now: u64) -> Option<Duration> {
+    fn elapsed(&self, since: &AtomicU64, now: u64) -> Option<Duration> {
         let since = since.load(Ordering::Relaxed).checked_sub(1)?;
         Some(Duration::from_millis(now.saturating_sub(since)))
     }
 
     /// Of how little use it is, and since when (milliseconds); none while a request is under way whose client takes what it is sent.
-    pub(super) fn standing(&self) -> Option<(Use, u64)> {
+    pub(super) fn shed_rank(&self) -> Option<(ShedClass, u64)> {
         let now = self.now();
-        let word = self.word.load(Ordering::Relaxed);
-        let (phase, since) = (word & PHASE, word >> PHASE_BITS);
+        let state = self.state.load(Ordering::Relaxed);
+        let (phase, since) = (state & PHASE_MASK, state >> PHASE_BITS);
         if phase == SHED {
             return None;
         }
-        if let Some(blocked) = self.waited(&self.blocked, now)
-            && blocked >= SLOW
+        if let Some(blocked) = self.elapsed(&self.blocked, now)
+            && blocked >= SLOW_AFTER
         {
-            let class = if blocked >= STUCK { Use::Stuck } else { Use::Slow };
+            let class = if blocked >= STUCK_AFTER {
+                ShedClass::Stuck
+            } else {
+                ShedClass::Slow
+            };
             return Some((class, self.blocked.load(Ordering::Relaxed)));
         }
-        if self.waited(&self.unsent, now).is_some_and(|unsent| unsent >= DRIP) {
-            return Some((Use::Slow, self.unsent.load(Ordering::Relaxed)));
+        if self.elapsed(&self.unsent, now).is_some_and(|unsent| unsent >= DRIP_AFTER) {
+            return Some((ShedClass::Slow, self.unsent.load(Ordering::Relaxed)));
         }
         match phase {
-            NEW if now.saturating_sub(since) >= SILENT.as_millis().try_into().unwrap_or(u64::MAX) => Some((Use::Silent, since)),
-            NEW => Some((Use::New, since)),
-            IDLE => Some((Use::Idle, since)),
+            NEW if now.saturating_sub(since) >= SILENT_AFTER.as_millis().try_into().unwrap_or(u64::MAX) => Some((ShedClass::Silent, since)),
+            NEW => Some((ShedClass::New, since)),
+            IDLE => Some((ShedClass::Idle, since)),
             _ => None,
         }
     }
 
     /// Lets the connection go, unless something has happened on it that makes it more useful than `class`, or as useful but later.
-    pub(super) fn shed(&self, class: Use, since: u64) -> bool {
-        let word = self.word.load(Ordering::Relaxed);
-        if self.standing().is_none_or(|standing| standing > (class, since)) {
+    pub(super) fn shed(&self, class: ShedClass, since: u64) -> bool {
+        let state = self.state.load(Ordering::Relaxed);
+        if self.shed_rank().is_none_or(|shed_rank| shed_rank > (class, since)) {
             return false;
         }
         // A client that does not read loses what is under way: it would not read the answer.
-        let shed = self.word.compare_exchange(word, SHED, Ordering::Relaxed, Ordering::Relaxed);
+        let shed = self.state.compare_exchange(state, SHED, Ordering::Relaxed, Ordering::Relaxed);
         shed.is_ok()
     }
 
-    fn step(&self, next: impl Fn(u64) -> Option<u64>) -> bool {
-        let step = |word: u64| next(word & PHASE);
-        self.word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, step).is_ok()
+    fn transition(&self, next: impl Fn(u64) -> Option<u64>) -> bool {
+        let update = |state: u64| next(state & PHASE_MASK);
+        self.state.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
     }
 }
 
@@ -178,71 +183,71 @@ impl Activity {
 mod tests {
     use super::*;
 
-    async fn after(time: Duration) {
+    async fn advance(time: Duration) {
         tokio::time::advance(time).await;
     }
 
-    fn class(activity: &Activity) -> Option<Use> {
-        activity.standing().map(|(class, _)| class)
+    fn class(activity: &ConnectionActivity) -> Option<ShedClass> {
+        activity.shed_rank().map(|(class, _)| class)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_is_new_silent_busy_and_idle() {
-        let activity = Activity::new(Instant::now());
-        assert_eq!(class(&activity), Some(Use::New));
-        after(SILENT).await;
-        assert_eq!(class(&activity), Some(Use::Silent));
-        assert!(activity.begin());
+    async fn class_follows_the_request_lifecycle() {
+        let activity = ConnectionActivity::new(Instant::now());
+        assert_eq!(class(&activity), Some(ShedClass::New));
+        advance(SILENT_AFTER).await;
+        assert_eq!(class(&activity), Some(ShedClass::Silent));
+        assert!(activity.begin_request());
         assert_eq!(class(&activity), None);
-        activity.flushed();
+        activity.on_flush();
         assert_eq!(class(&activity), None, "100 Continue is no answer");
-        activity.answered();
+        activity.response_ready();
         assert_eq!(class(&activity), None, "not sent yet");
-        activity.flushed();
-        assert_eq!(class(&activity), Some(Use::Idle));
-        assert!(activity.begin() && class(&activity).is_none());
+        activity.on_flush();
+        assert_eq!(class(&activity), Some(ShedClass::Idle));
+        assert!(activity.begin_request() && class(&activity).is_none());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_read_is_slow_then_stuck_then_cut_off() {
-        let activity = Activity::new(Instant::now());
-        assert!(activity.begin());
-        activity.write_waits();
+    async fn non_reading_client_becomes_slow_then_stuck_then_times_out() {
+        let activity = ConnectionActivity::new(Instant::now());
+        assert!(activity.begin_request());
+        activity.on_write_blocked();
         assert_eq!(class(&activity), None);
-        after(SLOW).await;
+        advance(SLOW_AFTER).await;
         // Asked again, the socket has no room still: that is no progress.
-        activity.write_waits();
-        assert_eq!(class(&activity), Some(Use::Slow));
-        after(STUCK - SLOW).await;
-        assert_eq!(class(&activity), Some(Use::Stuck));
-        activity.wrote();
-        activity.write_waits();
+        activity.on_write_blocked();
+        assert_eq!(class(&activity), Some(ShedClass::Slow));
+        advance(STUCK_AFTER - SLOW_AFTER).await;
+        assert_eq!(class(&activity), Some(ShedClass::Stuck));
+        activity.on_write();
+        activity.on_write_blocked();
         assert_eq!(class(&activity), None);
-        after(DRIP - STUCK).await;
-        assert_eq!(class(&activity), Some(Use::Stuck));
-        activity.wrote();
-        assert_eq!(class(&activity), Some(Use::Slow), "a little now and then");
-        activity.write_waits();
-        after(UNREAD).await;
-        assert!(activity.is_unread());
-        activity.answered();
-        activity.flushed();
-        assert_eq!(class(&activity), Some(Use::Idle));
-        assert!(!activity.is_unread());
+        advance(DRIP_AFTER - STUCK_AFTER).await;
+        assert_eq!(class(&activity), Some(ShedClass::Stuck));
+        activity.on_write();
+        assert_eq!(class(&activity), Some(ShedClass::Slow), "a little now and then");
+        activity.on_write_blocked();
+        advance(WRITE_TIMEOUT).await;
+        assert!(activity.is_write_timed_out());
+        activity.response_ready();
+        activity.on_flush();
+        assert_eq!(class(&activity), Some(ShedClass::Idle));
+        assert!(!activity.is_write_timed_out());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_and_the_end_of_its_connection_exclude_each_other() {
-        let activity = Activity::new(Instant::now());
-        let (class, since) = activity.standing().expect("new");
-        assert!(activity.begin());
+    async fn shedding_and_starting_a_request_are_mutually_exclusive() {
+        let activity = ConnectionActivity::new(Instant::now());
+        let (class, since) = activity.shed_rank().expect("new");
+        assert!(activity.begin_request());
         assert!(!activity.shed(class, since), "a request has begun");
-        activity.answered();
-        activity.flushed();
-        assert!(!activity.shed(Use::Silent, u64::MAX), "it has become more useful");
-        let (class, since) = activity.standing().expect("idle");
+        activity.response_ready();
+        activity.on_flush();
+        assert!(!activity.shed(ShedClass::Silent, u64::MAX), "it has become more useful");
+        let (class, since) = activity.shed_rank().expect("idle");
         assert!(activity.shed(class, since));
-        assert!(!activity.begin(), "nothing begins after that");
+        assert!(!activity.begin_request(), "nothing begins after that");
         assert!(!activity.shed(class, since), "once");
     }
 }

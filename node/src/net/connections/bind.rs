@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpSocket};
 /// Listens on `host:port`.
 pub(crate) async fn bind(address: String) -> io::Result<TcpListener> {
     match address.parse::<SocketAddrV6>() {
-        Ok(all) if all.ip().is_unspecified() => or_ipv4(dual_stack(all), all.port()).await,
+        Ok(wildcard) if wildcard.ip().is_unspecified() => or_ipv4(dual_stack(wildcard), wildcard.port()).await,
         _ => TcpListener::bind(address).await,
     }
 }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_family_of_the_machine_reaches_the_port() {
+    async fn wildcard_accepts_every_available_address_family() {
         let listener = bind("[::]:0".to_owned()).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_kernel_without_ipv6_gives_ipv4_and_a_taken_port_nothing() {
+    async fn falls_back_to_ipv4_unless_the_port_is_in_use() {
         let listener = or_ipv4(Err(Errno::AFNOSUPPORT.into()), 0).await.unwrap();
         assert!(listener.local_addr().unwrap().is_ipv4());
         assert!(or_ipv4(Err(Errno::ADDRINUSE.into()), 0).await.is_err());

@@ -3,15 +3,15 @@
 use ::bytes::BufMut;
 
 use super::*;
-use crate::peer::{CallError, Lane, Refusal};
+use crate::peer::{CallError, Lane, PeerRefusal};
 
-async fn greeted(net: &Net, member: &Transport) -> Raw {
-    let mut caller = net.dial(member).await;
-    caller.greet(3, 3).await;
-    caller
+async fn connect(net: &TestNetwork, member: &Transport) -> RawConnection {
+    let mut conn = net.dial(member).await;
+    conn.greet(3, 3).await;
+    conn
 }
 
-fn at(transport: &Transport, id: u64) -> PeerAddress {
+fn address_of(transport: &Transport, id: u64) -> PeerAddress {
     PeerAddress {
         id,
         address: transport.local_address().unwrap().to_string(),
@@ -20,40 +20,46 @@ fn at(transport: &Transport, id: u64) -> PeerAddress {
 
 /// Each is answered, and the connection goes on.
 #[tokio::test]
-async fn what_is_not_known_is_answered_unknown_on_a_connection_that_stays() {
+async fn unknown_frames_are_refused_without_closing_the_connection() {
     let (net, member) = member().await;
-    let mut caller = greeted(&net, &member).await;
-    let kind = Header {
-        kind: Kind::Other(77),
-        ..header(Method::Vote, 2)
+    let mut conn = connect(&net, &member).await;
+    let kind = FrameHeader {
+        kind: FrameKind::Other(77),
+        ..header(RpcMethod::Vote, 2)
     };
-    caller.ask(Method::Unknown(200), 1).await;
-    caller.send(&frame_of(&kind, b"body")).await;
-    let mut detail = frame_of(&header(Method::Vote, 3), b"body");
+    conn.send_request(RpcMethod::Unknown(200), 1).await;
+    conn.send(&frame_of(&kind, b"body")).await;
+    let mut detail = frame_of(&header(RpcMethod::Vote, 3), b"body");
     detail[7] = 0x80;
-    caller.send(&detail).await;
+    conn.send(&detail).await;
     for request in 1..=3 {
-        let (answer, _) = caller.frame().await;
-        assert_eq!((answer.kind, answer.request), (Kind::Refusal(Refusal::Unknown), request));
+        let (response, _) = conn.read_frame().await;
+        assert_eq!(
+            (response.kind, response.request_id),
+            (FrameKind::Refusal(PeerRefusal::Unknown), request)
+        );
     }
-    caller.ask(Method::Vote, 4).await;
-    let (answer, body) = caller.frame().await;
-    assert_eq!((answer.kind, answer.request, body.as_ref()), (Kind::Answer, 4, &b"body"[..]));
+    conn.send_request(RpcMethod::Vote, 4).await;
+    let (response, body) = conn.read_frame().await;
+    assert_eq!(
+        (response.kind, response.request_id, body.as_ref()),
+        (FrameKind::Response, 4, &b"body"[..])
+    );
 
-    let asker = net.member(OTHER, 0).await;
-    let peer = at(&member, OWN);
-    let call = asker.call(&peer, Lane::Calls, Method::Unknown(200), Bytes::new(), soon());
+    let client = net.member(REMOTE, 0).await;
+    let peer = address_of(&member, LOCAL);
+    let call = client.call(&peer, Lane::Calls, RpcMethod::Unknown(200), Bytes::new(), deadline());
     let error = call.await.unwrap_err();
-    assert!(error.untouched());
-    let words = "member 11 refused: the other member's program does not know this call: upgrade it";
-    assert_eq!(error.to_string(), words);
+    assert!(error.had_no_effect());
+    let expected = "member 11 refused: the other member's program does not know this call: upgrade it";
+    assert_eq!(error.to_string(), expected);
 }
 
 #[tokio::test]
-async fn a_longer_header_is_read_and_the_rest_of_it_skipped() {
+async fn extra_header_bytes_are_skipped() {
     let (net, member) = member().await;
-    let mut caller = greeted(&net, &member).await;
-    let plain = frame_of(&header(Method::Vote, 9), b"body");
+    let mut conn = connect(&net, &member).await;
+    let plain = frame_of(&header(RpcMethod::Vote, 9), b"body");
     let (head, body) = plain.split_at(frame::LENGTH_BYTES + frame::HEADER_BYTES);
     let mut longer = BytesMut::new();
     longer.put_u32(u32::try_from(plain.len() - 4 + 5).unwrap());
@@ -62,80 +68,95 @@ async fn a_longer_header_is_read_and_the_rest_of_it_skipped() {
     longer.put_slice(&head[10..]);
     longer.put_slice(b"later");
     longer.put_slice(body);
-    caller.send(&longer).await;
-    let (answer, body) = caller.frame().await;
-    assert_eq!((answer.kind, answer.request, body.as_ref()), (Kind::Answer, 9, &b"body"[..]));
+    conn.send(&longer).await;
+    let (response, body) = conn.read_frame().await;
+    assert_eq!(
+        (response.kind, response.request_id, body.as_ref()),
+        (FrameKind::Response, 9, &b"body"[..])
+    );
 }
 
 #[tokio::test]
-async fn a_frame_that_is_cut_short_is_no_request() {
+async fn truncated_frame_gets_no_response() {
     let (net, member) = member().await;
-    let mut caller = greeted(&net, &member).await;
-    let whole = frame_of(&header(Method::Vote, 9), b"body");
-    caller.send(&whole[..whole.len() - 1]).await;
-    caller.stream.shutdown().await.unwrap();
-    assert!(caller.is_closed().await, "an answer to a part of a request");
+    let mut conn = connect(&net, &member).await;
+    let whole = frame_of(&header(RpcMethod::Vote, 9), b"body");
+    conn.send(&whole[..whole.len() - 1]).await;
+    conn.stream.shutdown().await.unwrap();
+    assert!(conn.is_closed().await, "an answer to a part of a request");
 }
 
 #[tokio::test]
-async fn a_frame_of_another_shard_is_refused() {
+async fn frame_from_another_shard_is_refused() {
     let (net, member) = member().await;
-    let stranger = net.member(OTHER, 3).await;
-    for method in [Method::Ping, Method::Vote, Method::Append, Method::Forward, Method::Identify] {
-        let answer = stranger.call(&at(&member, OWN), Lane::Calls, method, Bytes::new(), soon()).await;
-        let refusal = Refusal::OtherShard;
-        assert_eq!(answer, Err(CallError::Refused { target: OWN, refusal }), "{method:?}");
+    let foreign = net.member(REMOTE, 3).await;
+    for method in [
+        RpcMethod::Ping,
+        RpcMethod::Vote,
+        RpcMethod::Append,
+        RpcMethod::Forward,
+        RpcMethod::Identify,
+    ] {
+        let response = foreign
+            .call(&address_of(&member, LOCAL), Lane::Calls, method, Bytes::new(), deadline())
+            .await;
+        let refusal = PeerRefusal::OtherShard;
+        assert_eq!(response, Err(CallError::Refused { target: LOCAL, refusal }), "{method:?}");
     }
     assert_eq!(
-        member.levels_of(OTHER),
+        member.levels_of(REMOTE),
         None,
         "those of another shard say nothing of this one's levels"
     );
     // The same from a member of this shard.
-    let fellow = net.member(OTHER, 0).await;
-    let (peer, body) = (at(&member, OWN), Bytes::from_static(b"v"));
-    let answer = fellow.call(&peer, Lane::Calls, Method::Vote, body, soon()).await;
-    assert_eq!(answer.unwrap().as_ref(), b"v");
-    assert_eq!((member.levels_of(OTHER), fellow.levels_of(OWN)), (Some(levels(2)), Some(levels(2))));
+    let same_shard = net.member(REMOTE, 0).await;
+    let (peer, body) = (address_of(&member, LOCAL), Bytes::from_static(b"v"));
+    let response = same_shard.call(&peer, Lane::Calls, RpcMethod::Vote, body, deadline()).await;
+    assert_eq!(response.unwrap().as_ref(), b"v");
+    assert_eq!(
+        (member.levels_of(REMOTE), same_shard.levels_of(LOCAL)),
+        (Some(levels(2)), Some(levels(2)))
+    );
 }
 
 #[tokio::test]
-async fn who_asks_for_a_name_is_told_of_the_other_shard_in_words() {
+async fn identify_reports_a_shard_mismatch() {
     let (net, member) = member().await;
-    let stranger = net.member(OTHER, 3).await;
-    let address = stranger.local_address().unwrap().to_string();
-    let error = member.identify(&address, soon()).await.unwrap_err();
-    let words = format!("at {address} there is m22 of shard 3, and this member is of shard 0: give the address of a member of this shard");
-    assert_eq!(error.to_string(), words);
-    let found = net.member(0x33, 3).await.identify(&address, soon()).await.unwrap();
-    assert_eq!((found.id, found.shard, found.blank), (OTHER, 3, true));
-    assert_eq!(found.levels, levels(2));
+    let foreign = net.member(REMOTE, 3).await;
+    let address = foreign.local_address().unwrap().to_string();
+    let error = member.identify(&address, deadline()).await.unwrap_err();
+    let expected =
+        format!("at {address} there is m22 of shard 3, and this member is of shard 0: give the address of a member of this shard");
+    assert_eq!(error.to_string(), expected);
+    let info = net.member(0x33, 3).await.identify(&address, deadline()).await.unwrap();
+    assert_eq!((info.id, info.shard, info.blank), (REMOTE, 3, true));
+    assert_eq!(info.levels, levels(2));
 }
 
 #[tokio::test]
-async fn an_answer_of_another_shard_is_not_believed() {
+async fn response_from_another_shard_is_rejected() {
     let (net, member) = member().await;
-    for (shard, is_believed) in [(0, true), (3, false)] {
-        let (peer, mut come) = net.listen().await;
+    for (shard, is_accepted) in [(0, true), (3, false)] {
+        let (peer, mut accepted) = net.listen().await;
         tokio::spawn(async move {
-            let mut caller = come.recv().await.unwrap();
-            caller.greet(3, 3).await;
-            let (asked, _) = caller.frame().await;
-            let answer = Header {
-                kind: Kind::Answer,
+            let mut conn = accepted.recv().await.unwrap();
+            conn.greet(3, 3).await;
+            let (request, _) = conn.read_frame().await;
+            let response = FrameHeader {
+                kind: FrameKind::Response,
                 shard,
                 target: 0,
-                ..header(asked.method, asked.request)
+                ..header(request.method, request.request_id)
             };
-            caller.send(&frame_of(&answer, b"yes")).await;
-            caller.is_closed().await;
+            conn.send(&frame_of(&response, b"yes")).await;
+            conn.is_closed().await;
         });
-        let answer = member.call(&peer, Lane::Calls, Method::Vote, Bytes::new(), soon()).await;
-        if is_believed {
-            assert_eq!(answer.unwrap().as_ref(), b"yes");
+        let response = member.call(&peer, Lane::Calls, RpcMethod::Vote, Bytes::new(), deadline()).await;
+        if is_accepted {
+            assert_eq!(response.unwrap().as_ref(), b"yes");
         } else {
             let reason = "member 22 of shard 3 answered in shard 0".to_owned();
-            assert_eq!(answer, Err(CallError::Broken { target: OTHER, reason }));
+            assert_eq!(response, Err(CallError::Disconnected { target: REMOTE, reason }));
         }
     }
 }

@@ -7,8 +7,8 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 
-use super::{Echo, OTHER, Raw, member, settings, soon};
-use crate::peer::{CallError, Lane, Method, PeerAddress, Transport};
+use super::{Echo, REMOTE, RawConnection, deadline, member, settings};
+use crate::peer::{CallError, Lane, PeerAddress, RpcMethod, Transport};
 
 /// Calls `OTHER` by a name that resolves to 127.0.0.1, after its hello came from 127.0.0.2, where the member `listening` runs.
 async fn call_by_stale_name(listening: u64) -> Result<Bytes, CallError> {
@@ -20,22 +20,24 @@ async fn call_by_stale_name(listening: u64) -> Result<Bytes, CallError> {
     socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
     let tcp = socket.connect(member.local_address().unwrap()).await.unwrap();
     let name = ServerName::try_from("member.kvfleet.invalid").unwrap();
-    let mut caller = Raw::new(TlsConnector::from(net.tls().client()).connect(name, tcp).await.unwrap().into());
-    caller.greet(3, 3).await;
-    while member.levels_of(OTHER).is_none() {
+    let mut conn = RawConnection::new(TlsConnector::from(net.tls().client()).connect(name, tcp).await.unwrap().into());
+    conn.greet(3, 3).await;
+    while member.levels_of(REMOTE).is_none() {
         tokio::task::yield_now().await;
     }
 
     let peer = PeerAddress {
-        id: OTHER,
+        id: REMOTE,
         address: format!("localhost:{}", moved.local_address().unwrap().port()),
     };
-    member.call(&peer, Lane::Calls, Method::Forward, Bytes::from("ping"), soon()).await
+    member
+        .call(&peer, Lane::Calls, RpcMethod::Forward, Bytes::from("ping"), deadline())
+        .await
 }
 
 #[tokio::test]
 async fn a_member_is_dialed_at_the_source_of_its_hello() {
-    assert_eq!(call_by_stale_name(OTHER).await.unwrap(), "ping");
+    assert_eq!(call_by_stale_name(REMOTE).await.unwrap(), "ping");
 }
 
 /// A proxy or a network address translation makes the source of a hello another member's address.

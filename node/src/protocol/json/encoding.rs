@@ -101,20 +101,20 @@ impl Transcoder {
 fn detect(start: &[u8]) -> Result<Encoding, Failure> {
     match start {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] | [1..0x80, 0, 0, 0, ..] | [0, 0, 0, 1..0x80, ..] => {
-            Err(refuse("the body is UTF-32; convert it with `iconv -f UTF-32 -t UTF-8`"))
+            Err(invalid_body("the body is UTF-32; convert it with `iconv -f UTF-32 -t UTF-8`"))
         }
         [0xff, 0xfe, ..] | [1..0x80, 0, ..] => Ok(Encoding::Utf16Le),
         [0xfe, 0xff, ..] | [0, 1..0x80, ..] => Ok(Encoding::Utf16Be),
-        [0x1f, 0x8b, ..] => Err(refuse(
+        [0x1f, 0x8b, ..] => Err(invalid_body(
             "the body is compressed with gzip; send it with `Content-Encoding: gzip`, or decompress it",
         )),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => Err(refuse(
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => Err(invalid_body(
             "the body is compressed with zstd; send it with `Content-Encoding: zstd`, or decompress it",
         )),
         [0xfd, b'7', b'z', b'X', ..] | [b'B', b'Z', b'h', b'1'..=b'9', ..] => {
-            Err(refuse("the body is compressed with xz or bzip2; decompress it"))
+            Err(invalid_body("the body is compressed with xz or bzip2; decompress it"))
         }
-        [b'P', b'K', 3, 4, ..] => Err(refuse(
+        [b'P', b'K', 3, 4, ..] => Err(invalid_body(
             "the body is a ZIP archive or a spreadsheet; extract the data and send it as JSON",
         )),
         _ => Ok(Encoding::Utf8),
@@ -129,9 +129,9 @@ pub(super) fn not_utf8(offset: usize) -> Failure {
 }
 
 fn malformed_utf16() -> Failure {
-    refuse("the body starts as UTF-16, but has an incomplete character; save it as UTF-8")
+    invalid_body("the body starts as UTF-16, but has an incomplete character; save it as UTF-8")
 }
 
-fn refuse(detail: &str) -> Failure {
+fn invalid_body(detail: &str) -> Failure {
     Failure::new(Code::InvalidBody, detail).pointer("")
 }

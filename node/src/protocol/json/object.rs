@@ -11,25 +11,25 @@ use serde::{
 };
 
 /// What is read from it, if it is a struct, is read from an object.
-pub(crate) struct Objects<D>(pub(crate) D);
+pub(crate) struct ObjectDeserializer<D>(pub(crate) D);
 
 /// A `T` that was an object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Object<T>(pub(crate) T);
 
-struct Members<V>(V);
+struct ObjectVisitor<V>(V);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(Objects(deserializer)).map(Object)
+        T::deserialize(ObjectDeserializer(deserializer)).map(Object)
     }
 }
 
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for Objects<D> {
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for ObjectDeserializer<D> {
     type Error = D::Error;
 
     fn deserialize_struct<V: Visitor<'de>>(self, _: &'static str, _: &'static [&'static str], visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_map(Members(visitor))
+        self.0.deserialize_map(ObjectVisitor(visitor))
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -60,15 +60,15 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Objects<D> {
     }
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for Members<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for ObjectVisitor<V> {
     type Value = V::Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, members: A) -> Result<V::Value, A::Error> {
-        self.0.visit_map(members)
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
+        self.0.visit_map(map)
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_struct_is_read_from_an_object_only() {
+    fn struct_requires_an_object() {
         let read = |text| serde_json::from_str::<Object<Pair>>(text).map(|Object(pair)| pair);
         assert_eq!(read(r#"{"one":1}"#).unwrap(), Pair { one: 1, other: None });
         assert!(serde_json::from_str::<Pair>("[1,2]").is_ok(), "serde has changed: this file can go");

@@ -10,49 +10,51 @@ use crate::{state::Level, storage::StoreError};
 /// Told by every part that reads or applies data.
 pub(crate) struct DataFaults {
     /// The newest feature level that this program knows.
-    pub(crate) known: Level,
+    pub(crate) max_level: Level,
     /// A level above it that the log or a snapshot asks for.
-    above: OnceLock<Level>,
+    unsupported_level: OnceLock<Level>,
     damage: watch::Sender<Option<String>>,
 }
 
 impl DataFaults {
-    pub(crate) fn new(known: Level) -> Self {
+    pub(crate) fn new(max_level: Level) -> Self {
         DataFaults {
-            known,
-            above: OnceLock::new(),
+            max_level,
+            unsupported_level: OnceLock::new(),
             damage: watch::Sender::new(None),
         }
     }
 
     /// Takes in why an entry cannot be applied.
-    pub(crate) fn cannot_apply(&self, error: &StoreError) {
+    pub(crate) fn record_apply_error(&self, error: &StoreError) {
         match error {
-            StoreError::NewerLevel { found, .. } => self.found_level(Level(*found)),
-            error if error.is_damage() => self.found_damage(format!("an entry cannot be applied: {error}")),
+            StoreError::NewerLevel { found, .. } => self.record_level(Level(*found)),
+            error if error.is_damage() => self.record_damage(format!("an entry cannot be applied: {error}")),
             _ => {}
         }
     }
 
     /// The log or a snapshot is of this level, which the program does not know.
-    pub(crate) fn found_level(&self, level: Level) {
+    pub(crate) fn record_level(&self, level: Level) {
         // The first is the one that is told.
-        let _ = self.above.set(level);
+        let _ = self.unsupported_level.set(level);
     }
 
     /// Why this member cannot go on, if it is for its program's level.
-    pub(crate) fn too_new(&self) -> Option<StoreError> {
-        let known = self.known.0;
-        self.above.get().map(|found| StoreError::NewerLevel { found: found.0, known })
+    pub(crate) fn level_error(&self) -> Option<StoreError> {
+        let supported = self.max_level.0;
+        self.unsupported_level
+            .get()
+            .map(|found| StoreError::NewerLevel { found: found.0, supported })
     }
 
     /// The first finding is the one that is told.
-    pub(crate) fn found_damage(&self, reason: String) {
-        self.damage.send_if_modified(|known| {
-            let first = known.is_none();
+    pub(crate) fn record_damage(&self, reason: String) {
+        self.damage.send_if_modified(|current| {
+            let first = current.is_none();
             if first {
                 tracing::error!(reason, "the data of this member is damaged");
-                *known = Some(reason);
+                *current = Some(reason);
             }
             first
         });

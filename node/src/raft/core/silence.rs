@@ -11,17 +11,17 @@ use std::{
 use crate::raft::settings::GroupSettings;
 
 /// Counter of the ticks since the last contact, and the two decisions that depend on it.
-pub(crate) struct Silence {
+pub(crate) struct SilenceCounter {
     ticks: AtomicU32,
     tick: Duration,
     election_timeout: Duration,
     lease: Duration,
 }
 
-impl Silence {
+impl SilenceCounter {
     /// A member starts without contact.
     pub(super) fn new(settings: &GroupSettings) -> Self {
-        Silence {
+        SilenceCounter {
             ticks: AtomicU32::new(u32::MAX / 2),
             tick: settings.heartbeat_interval,
             election_timeout: settings.election_timeout,
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn decisions_follow_the_ticks_since_the_last_contact() {
-        let silence = Silence {
+        let silence = SilenceCounter {
             ticks: AtomicU32::new(0),
             tick: Duration::from_millis(75),
             election_timeout: Duration::from_millis(900),

@@ -20,26 +20,26 @@ mod membership;
 mod membership_calls;
 mod payload;
 mod replacement;
-mod said;
+mod reply;
 mod snapshot;
 
 use bytes::Bytes;
 
-pub(crate) use append::{Answered, AppendCall, Told};
+pub(crate) use append::{AppendRequest, AppendResponse, CommitInfo};
 pub use calls::Barrier;
-pub(crate) use calls::{Attempt, ForwardCall, ReadAnswer, ReadCall, ReadsAnswer, WaitAnswer, WaitCall};
-pub(crate) use evict::{EvictAnswer, EvictCall};
-pub(crate) use fields::{Body, Refused, Spent, Unreadable};
-pub(crate) use history::{HistoryAnswer, HistoryCall};
+pub(crate) use calls::{ForwardRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, WaitRequest, WaitResponse};
+pub(crate) use evict::{EvictRequest, EvictResponse};
+pub(crate) use fields::{RpcBody, TenantUsage, Throttled, WireError};
+pub(crate) use history::{HistoryRequest, HistoryResponse};
 pub(crate) use membership::{decode_membership, encode_membership};
-pub use membership_calls::Change;
-pub(crate) use membership_calls::{ChangeAnswer, KnownMembership, MembershipCall};
+pub use membership_calls::MemberChange;
+pub(crate) use membership_calls::{ChangeResponse, CommittedMembership, MembershipRequest};
 pub(crate) use payload::{decode_payload, encode_payload};
-pub(crate) use replacement::JoinCall;
-pub use replacement::{Admission, JoinAnswer, JoinRequest, ReleaseAnswer, ReleaseRequest};
-pub(crate) use snapshot::{CheckpointsAnswer, SnapshotAnswer, SnapshotCall, SnapshotStep};
+pub(crate) use replacement::JoinMessage;
+pub use replacement::{JoinCredential, JoinRequest, JoinResponse, ReleaseRequest, ReleaseResponse};
+pub(crate) use snapshot::{CheckpointsResponse, SnapshotRequest, SnapshotResponse, SnapshotStep};
 
-use fields::{Read, put, take};
+use fields::{WireResult, decode_message, encode_message};
 
 /// Messages that are bodies as they are.
 macro_rules! bodies {
@@ -57,15 +57,15 @@ macro_rules! bodies {
 }
 
 bodies!(
-    EvictCall,
-    EvictAnswer,
-    HistoryCall,
-    HistoryAnswer,
-    ForwardCall,
-    ReadCall,
-    WaitCall,
-    WaitAnswer,
-    CheckpointsAnswer,
+    EvictRequest,
+    EvictResponse,
+    HistoryRequest,
+    HistoryResponse,
+    ForwardRequest,
+    ReadIndexRequest,
+    WaitRequest,
+    WaitResponse,
+    CheckpointsResponse,
     ReleaseRequest,
-    JoinCall
+    JoinMessage
 );

@@ -1,5 +1,5 @@
 //! The write-ahead log as openraft wants to see it. In: entries and votes. Out: completion after the `fdatasync`, entries again. Absent:
-//! files (`log`), and when the log may be cut (`upkeep::cut_log`).
+//! files (`log`), and when the log may be cut (`maintenance::purge_log`).
 //!
 //! The log's ids have a place for the leader beside the term; with one leader per term it says nothing new and stays 0.
 
@@ -26,18 +26,18 @@ use crate::{
 };
 
 /// What one call to a follower, and one step of reading for apply, carries at most (one entry may be larger).
-const READ_BYTES: usize = 4 << 20;
+const MAX_READ_BYTES: usize = 4 << 20;
 
 /// The log, shared with openraft's tasks.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
-    durable: watch::Sender<Durable>,
+    durable: watch::Sender<DurableEnd>,
 }
 
 /// How far this member's own disk has the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Durable {
+pub(crate) enum DurableEnd {
     /// Entries below this index are on disk.
     Below(u64),
     /// The log takes nothing any more.
@@ -50,17 +50,17 @@ impl LogStore {
         let end = wal.last().map_or(0, |last| last.index.saturating_add(1));
         LogStore {
             wal,
-            durable: watch::Sender::new(Durable::Below(end)),
+            durable: watch::Sender::new(DurableEnd::Below(end)),
         }
     }
 
     /// Tells how far the log is durable.
-    pub(crate) fn durable_end(&self) -> watch::Receiver<Durable> {
+    pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
         self.durable.subscribe()
     }
 
     /// Waits for a write. openraft calls these rarely (votes, truncation), so each waits for its own `fdatasync`.
-    pub(crate) async fn written(&self, write: impl FnOnce(&Wal, log::Done)) -> io::Result<()> {
+    pub(crate) async fn write_durably(&self, write: impl FnOnce(&Wal, log::WriteCallback)) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         // A waiter that has gone needs no answer.
         write(&self.wal, Box::new(move |outcome| drop(done.send(outcome))));
@@ -71,17 +71,17 @@ impl LogStore {
 
     /// Reads without disturbing the async threads: what the log holds in memory is copied at once, the rest is read on a thread for it.
     async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
-        let found = if range.start >= self.wal.cached_from() {
+        let entries = if range.start >= self.wal.cached_from() {
             self.wal.read(range, max_bytes)?
         } else {
             let wal = self.wal.clone();
             runtime::blocking(move || wal.read(range, max_bytes)).await??
         };
-        found.into_iter().map(from_stored).collect()
+        entries.into_iter().map(from_stored).collect()
     }
 
     /// The part of a range that the log can hold.
-    fn within(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
+    fn clamp_range(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
             Bound::Excluded(start) => start.saturating_add(1),
@@ -121,11 +121,11 @@ impl RaftLogReader<Types> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(self.within(&range), usize::MAX).await
+        self.read(self.clamp_range(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end, READ_BYTES).await
+        self.read(start..end, MAX_READ_BYTES).await
     }
 
     /// In steps: after a restart the whole log may have to be applied, and it may be larger than memory.
@@ -133,22 +133,22 @@ impl RaftLogReader<Types> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let steps = stream::try_unfold((self.clone(), self.within(&range)), |(log, rest)| async move {
-            if rest.is_empty() {
+        let chunks = stream::try_unfold((self.clone(), self.clamp_range(&range)), |(log, remaining)| async move {
+            if remaining.is_empty() {
                 return Ok::<_, io::Error>(None);
             }
-            let found = log.read(rest.clone(), READ_BYTES).await?;
-            let Some(last) = found.last() else {
+            let entries = log.read(remaining.clone(), MAX_READ_BYTES).await?;
+            let Some(last) = entries.last() else {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
-                    format!("the log holds no entry {}, which it should", rest.start),
+                    format!("the log holds no entry {}, which it should", remaining.start),
                 ));
             };
-            let rest = last.log_id.index.saturating_add(1)..rest.end;
-            Ok(Some((stream::iter(found.into_iter().map(Ok)), (log, rest))))
+            let remaining = last.log_id.index.saturating_add(1)..remaining.end;
+            Ok(Some((stream::iter(entries.into_iter().map(Ok)), (log, remaining))))
         });
         // Pinned: openraft asks for streams that can be moved.
-        Box::pin(steps.try_flatten())
+        Box::pin(chunks.try_flatten())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -180,7 +180,7 @@ impl RaftLogStorage<Types> for LogStore {
             voted_for: Some(vote.leader_id.voted_for),
             committed: vote.committed,
         };
-        self.written(|wal, done| wal.save_vote(vote, done)).await
+        self.write_durably(|wal, done| wal.save_vote(vote, done)).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
@@ -208,9 +208,9 @@ impl RaftLogStorage<Types> for LogStore {
         let durable = self.durable.clone();
         let done = move |outcome: io::Result<()>| {
             match (&outcome, end) {
-                (Ok(()), Some(end)) => durable.send_replace(Durable::Below(end)),
+                (Ok(()), Some(end)) => durable.send_replace(DurableEnd::Below(end)),
                 (Ok(()), None) => *durable.borrow(),
-                (Err(_), _) => durable.send_replace(Durable::Failed),
+                (Err(_), _) => durable.send_replace(DurableEnd::Failed),
             };
             callback.io_completed(outcome);
         };
@@ -220,19 +220,20 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let end = last.as_ref().map_or(0, |last| last.index.saturating_add(1));
-        self.written(|wal, done| wal.truncate_after(last.as_ref().map(to_id), done)).await?;
+        self.write_durably(|wal, done| wal.truncate_after(last.as_ref().map(to_id), done))
+            .await?;
         // Callbacks run in order: no append from before the truncation raises this again.
         self.durable.send_if_modified(|durable| match durable {
-            Durable::Below(known) if *known > end => {
-                *known = end;
+            DurableEnd::Below(current) if *current > end => {
+                *current = end;
                 true
             }
-            Durable::Below(_) | Durable::Failed => false,
+            DurableEnd::Below(_) | DurableEnd::Failed => false,
         });
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        self.written(|wal, done| wal.purge_through(to_id(&upto), done)).await
+        self.write_durably(|wal, done| wal.purge_through(to_id(&upto), done)).await
     }
 }

@@ -8,29 +8,32 @@ use super::{
     encoding,
     types::{self, Committed, Member, StoredMembership},
 };
-use crate::state::{Applied, View, snapshot::Received};
+use crate::state::{EntryId, View, snapshot::ReceivedSnapshot};
 
 pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<Committed, u64, Member>;
-pub(crate) type Snapshot = openraft::storage::Snapshot<Committed, u64, Member, Contents>;
+pub(crate) type Snapshot = openraft::storage::Snapshot<Committed, u64, Member, SnapshotContents>;
 
 /// What openraft hands around as a snapshot.
-pub(crate) enum Contents {
+pub(crate) enum SnapshotContents {
     /// This member's own, to be sent.
     View(Arc<View>),
     /// Another member's, on disk, to be installed.
-    Received(Received),
+    Received(ReceivedSnapshot),
 }
 
 /// The membership of a state as openraft wants it.
-pub(crate) fn membership(stored: Option<(Applied, Bytes)>) -> io::Result<StoredMembership> {
-    let Some((at, bytes)) = stored else {
+pub(crate) fn membership(stored: Option<(EntryId, Bytes)>) -> io::Result<StoredMembership> {
+    let Some((applied_at, bytes)) = stored else {
         return Ok(StoredMembership::default());
     };
     let membership = encoding::decode_membership(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(StoredMembership::new(Some(types::log_id(at.term, at.index)), membership))
+    Ok(StoredMembership::new(
+        Some(types::log_id(applied_at.term, applied_at.index)),
+        membership,
+    ))
 }
 
-pub(crate) fn meta(applied: Applied, stored: Option<(Applied, Bytes)>) -> io::Result<SnapshotMeta> {
+pub(crate) fn meta(applied: EntryId, stored: Option<(EntryId, Bytes)>) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta {
         last_log_id: Some(types::log_id(applied.term, applied.index)),
         last_membership: membership(stored)?,
@@ -38,13 +41,13 @@ pub(crate) fn meta(applied: Applied, stored: Option<(Applied, Bytes)>) -> io::Re
 }
 
 /// A view as a snapshot; none of a state that is empty.
-pub(crate) fn of(view: Arc<View>) -> io::Result<Option<Snapshot>> {
+pub(crate) fn from_view(view: Arc<View>) -> io::Result<Option<Snapshot>> {
     let Some(applied) = view.applied() else {
         return Ok(None);
     };
     let meta = meta(applied, view.membership())?;
     Ok(Some(Snapshot {
         meta,
-        snapshot: Contents::View(view),
+        snapshot: SnapshotContents::View(view),
     }))
 }

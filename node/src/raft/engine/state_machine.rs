@@ -24,32 +24,32 @@ use openraft::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-use self::{full_disk::Patience, progress::Progress};
+use self::{full_disk::ReopenBackoff, progress::ApplyProgress};
 use super::{
-    log_store::Durable,
-    snapshot::{self, Contents, Snapshot, SnapshotMeta},
-    types::{self, Answers, Entry, LogId, Payload, StoredMembership, Types},
+    log_store::DurableEnd,
+    snapshot::{self, Snapshot, SnapshotContents, SnapshotMeta},
+    types::{self, Entry, LogId, Payload, Responses, StoredMembership, Types},
 };
 use crate::{
     runtime,
     state::{Machine, Response, View, Views, codec::entry},
-    storage::{Incoming, Keyspace, Store, StoreError},
+    storage::{BulkLoader, Keyspace, Store, StoreError},
 };
 
 /// A batch is this many writes …
-const BATCH_WRITES: usize = 1024;
+const MAX_BATCH_WRITES: usize = 1024;
 /// … or this many bytes, whichever comes first.
-const BATCH_BYTES: usize = 4 << 20;
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// The index after the last one that this process has made durable in the state machine; 0 for none. What was applied by an earlier process
 /// counts only after a flush by this one: it may have ended before its own.
-pub(crate) type Persisted = watch::Receiver<u64>;
+pub(crate) type PersistedEnd = watch::Receiver<u64>;
 
 /// openraft's end of the apply thread. Dropping it ends the thread.
 pub(crate) struct StateMachine {
     applied: Option<LogId>,
     membership: StoredMembership,
-    durable: watch::Receiver<Durable>,
+    durable: watch::Receiver<DurableEnd>,
     persisted: watch::Sender<u64>,
     views: Views,
     work: mpsc::UnboundedSender<Work>,
@@ -64,19 +64,19 @@ enum Work {
     /// Makes durable what is applied, and answers the view of it.
     Persist(Done<Arc<View>>),
     /// Puts another state in the place of this one.
-    Install(Contents, Done<()>),
+    Install(SnapshotContents, Done<()>),
 }
 
 /// Has the apply thread do something, and waits for its answer.
-async fn ask<T>(thread: &mpsc::UnboundedSender<Work>, work: impl FnOnce(Done<T>) -> Work) -> io::Result<T> {
-    let ended = || io::Error::other("the apply thread has ended");
-    let (done, answer) = oneshot::channel();
-    thread.send(work(done)).map_err(|_| ended())?;
-    answer.await.map_err(|_| ended())?
+async fn submit<T>(thread: &mpsc::UnboundedSender<Work>, work: impl FnOnce(Done<T>) -> Work) -> io::Result<T> {
+    let stopped = || io::Error::other("the apply thread has ended");
+    let (done, result) = oneshot::channel();
+    thread.send(work(done)).map_err(|_| stopped())?;
+    result.await.map_err(|_| stopped())?
 }
 
 /// Answers openraft, which has stopped listening only when it is closing down, and says whether the work has failed.
-fn tell<T>(done: Done<T>, outcome: io::Result<T>) -> bool {
+fn reply<T>(done: Done<T>, outcome: io::Result<T>) -> bool {
     let failed = outcome.is_err();
     let _ = done.send(outcome);
     failed
@@ -85,11 +85,11 @@ fn tell<T>(done: Done<T>, outcome: io::Result<T>) -> bool {
 /// Who waits for an entry, and for how many answers.
 struct Waiter {
     responder: Option<ApplyResponder<Types>>,
-    answers: usize,
+    responses: usize,
 }
 
 /// Tells when the apply thread has ended: everything applied is durable then.
-pub(crate) type Ended = oneshot::Receiver<Result<(), StoreError>>;
+pub(crate) type ApplyExit = oneshot::Receiver<Result<(), StoreError>>;
 
 /// Starts the apply thread over `machine`; `durable` holds it back until the log has what is to be applied, `progress` shows what it does,
 /// and `on_error` is told why an entry cannot be applied.
@@ -98,17 +98,17 @@ pub(crate) type Ended = oneshot::Receiver<Result<(), StoreError>>;
 /// When the machine's membership cannot be read, or the system gives no thread.
 pub(crate) fn start<S: Store>(
     machine: Machine<S>,
-    durable: watch::Receiver<Durable>,
-    progress: Arc<Progress>,
+    durable: watch::Receiver<DurableEnd>,
+    progress: Arc<ApplyProgress>,
     on_error: impl Fn(&StoreError) + Send + Sync + 'static,
-) -> io::Result<(StateMachine, Ended)> {
+) -> io::Result<(StateMachine, ApplyExit)> {
     let applied = machine.applied().map(|applied| types::log_id(applied.term, applied.index));
     let membership = snapshot::membership(machine.membership())?;
     let views = machine.views();
-    let (work, waiting) = mpsc::unbounded_channel();
-    let (end, ended) = oneshot::channel();
+    let (work, queue) = mpsc::unbounded_channel();
+    let (exit_tx, exit_rx) = oneshot::channel();
     runtime::thread("apply", async move {
-        drop(end.send(run(machine, waiting, &progress, &on_error).await));
+        drop(exit_tx.send(run(machine, queue, &progress, &on_error).await));
     })?;
     Ok((
         StateMachine {
@@ -119,33 +119,33 @@ pub(crate) fn start<S: Store>(
             views,
             work,
         },
-        ended,
+        exit_rx,
     ))
 }
 
 async fn run<S: Store>(
     mut machine: Machine<S>,
-    mut waiting: mpsc::UnboundedReceiver<Work>,
-    progress: &Progress,
+    mut queue: mpsc::UnboundedReceiver<Work>,
+    progress: &ApplyProgress,
     on_error: &(dyn Fn(&StoreError) + Sync),
 ) -> Result<(), StoreError> {
-    let mut patience = Patience::NEW;
-    while let Some(work) = waiting.recv().await {
+    let mut backoff = ReopenBackoff::NEW;
+    while let Some(work) = queue.recv().await {
         let failed = match work {
             Work::Apply(entries, done) => {
-                let outcome = full_disk::apply(&mut machine, &entries, progress, &mut patience);
+                let outcome = full_disk::apply(&mut machine, &entries, progress, &mut backoff);
                 if let Err(error) = &outcome
                     && let Some(error) = error.get_ref().and_then(|error| error.downcast_ref())
                 {
                     on_error(error);
                 }
-                tell(done, outcome)
+                reply(done, outcome)
             }
             Work::Persist(done) => {
-                let outcome = full_disk::persist(&mut machine, progress, &mut patience);
-                tell(done, outcome.map(|()| machine.views().latest()))
+                let outcome = full_disk::persist(&mut machine, progress, &mut backoff);
+                reply(done, outcome.map(|()| machine.views().latest()))
             }
-            Work::Install(contents, done) => tell(done, install(&mut machine, contents).map_err(io::Error::other)),
+            Work::Install(contents, done) => reply(done, install(&mut machine, contents).map_err(io::Error::other)),
         };
         if failed {
             return Err(StoreError::Failed);
@@ -155,16 +155,16 @@ async fn run<S: Store>(
     machine.persist()
 }
 
-fn install<S: Store>(machine: &mut Machine<S>, contents: Contents) -> Result<(), StoreError> {
+fn install<S: Store>(machine: &mut Machine<S>, contents: SnapshotContents) -> Result<(), StoreError> {
     match contents {
-        Contents::Received(received) => {
-            machine.replace(received.set(), received.heading.applied)?;
-            received.keep();
+        SnapshotContents::Received(received) => {
+            machine.replace(received.set(), received.header.applied)?;
+            received.mark_installed();
             Ok(())
         }
         // Of a member in this process: openraft's own tests do this.
-        Contents::View(view) => {
-            let stores = machine.stores().ok_or(StoreError::Alone)?;
+        SnapshotContents::View(view) => {
+            let stores = machine.stores().ok_or(StoreError::NotReplaceable)?;
             let applied = view.applied().ok_or(StoreError::Closed)?;
             let set = copy(&view, stores.create_next()?)?;
             machine.replace(set, applied)
@@ -172,42 +172,43 @@ fn install<S: Store>(machine: &mut Machine<S>, contents: Contents) -> Result<(),
     }
 }
 
-fn copy(view: &View, mut into: Box<dyn Incoming>) -> Result<u64, StoreError> {
+fn copy(view: &View, mut target: Box<dyn BulkLoader>) -> Result<u64, StoreError> {
     for keyspace in Keyspace::ALL {
         let mut rows = view.rows(keyspace);
         loop {
-            let some = rows.by_ref().take(BATCH_WRITES).collect::<Result<Vec<_>, _>>()?;
-            if some.is_empty() {
+            let chunk = rows.by_ref().take(MAX_BATCH_WRITES).collect::<Result<Vec<_>, _>>()?;
+            if chunk.is_empty() {
                 break;
             }
-            into.write(keyspace, some)?;
+            target.write(keyspace, chunk)?;
         }
     }
-    into.finish()
+    target.finish()
 }
 
 impl StateMachine {
     /// How far the rows are durable.
-    pub(crate) fn persisted(&self) -> Persisted {
+    pub(crate) fn persisted(&self) -> PersistedEnd {
         self.persisted.subscribe()
     }
 
-    async fn hand_over(&mut self, entries: Vec<Entry>, waiters: Vec<Waiter>) -> io::Result<()> {
+    async fn apply_batch(&mut self, entries: Vec<Entry>, waiters: Vec<Waiter>) -> io::Result<()> {
         if let Some(last) = entries.last().map(|entry| entry.log_id.index) {
-            let reached = |durable: &Durable| matches!(durable, Durable::Failed) || matches!(durable, Durable::Below(end) if last < *end);
+            let reached =
+                |durable: &DurableEnd| matches!(durable, DurableEnd::Failed) || matches!(durable, DurableEnd::Below(end) if last < *end);
             match self.durable.wait_for(reached).await.map(|durable| *durable) {
-                Ok(Durable::Below(_)) => {}
-                Ok(Durable::Failed) | Err(_) => return Err(io::Error::other("the log has failed, so nothing more is applied")),
+                Ok(DurableEnd::Below(_)) => {}
+                Ok(DurableEnd::Failed) | Err(_) => return Err(io::Error::other("the log has failed, so nothing more is applied")),
             }
         }
-        let answers = ask(&self.work, |done| Work::Apply(entries, done)).await?;
+        let responses = submit(&self.work, |done| Work::Apply(entries, done)).await?;
         // Here and not on the apply thread: from there each waiter would be woken by a system call of its own.
-        let mut left = answers.into_iter();
-        for Waiter { responder, answers } in waiters {
-            let some = left.by_ref().take(answers);
+        let mut remaining = responses.into_iter();
+        for Waiter { responder, responses } in waiters {
+            let chunk = remaining.by_ref().take(responses);
             match responder {
-                Some(responder) => responder.send(Answers(some.collect())),
-                None => some.for_each(drop),
+                Some(responder) => responder.send(Responses(chunk.collect())),
+                None => chunk.for_each(drop),
             }
         }
         Ok(())
@@ -215,7 +216,7 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = Contents;
+    type SnapshotData = SnapshotContents;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -231,27 +232,27 @@ impl RaftStateMachine<Types> for StateMachine {
         let (mut writes, mut bytes) = (0, 0);
         while let Some((entry, responder)) = entries.try_next().await? {
             self.applied = Some(entry.log_id);
-            let mut answers = 1;
+            let mut responses = 1;
             match &entry.payload {
                 Payload::Blank => {}
                 Payload::Normal(data) => {
                     bytes += data.0.len();
-                    answers = entry::answers(&data.0);
+                    responses = entry::response_count(&data.0);
                 }
                 Payload::Membership(membership) => self.membership = StoredMembership::new(Some(entry.log_id), membership.clone()),
             }
             batch.push(entry);
-            waiters.push(Waiter { responder, answers });
-            writes += answers;
-            if writes >= BATCH_WRITES || bytes >= BATCH_BYTES {
-                self.hand_over(std::mem::take(&mut batch), std::mem::take(&mut waiters)).await?;
+            waiters.push(Waiter { responder, responses });
+            writes += responses;
+            if writes >= MAX_BATCH_WRITES || bytes >= MAX_BATCH_BYTES {
+                self.apply_batch(std::mem::take(&mut batch), std::mem::take(&mut waiters)).await?;
                 (writes, bytes) = (0, 0);
             }
         }
         if batch.is_empty() {
             Ok(())
         } else {
-            self.hand_over(batch, waiters).await
+            self.apply_batch(batch, waiters).await
         }
     }
 
@@ -262,8 +263,8 @@ impl RaftStateMachine<Types> for StateMachine {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, contents: Contents) -> Result<(), io::Error> {
-        ask(&self.work, |done| Work::Install(contents, done)).await?;
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, contents: SnapshotContents) -> Result<(), io::Error> {
+        submit(&self.work, |done| Work::Install(contents, done)).await?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.persisted
@@ -273,7 +274,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        snapshot::of(self.views.latest())
+        snapshot::from_view(self.views.latest())
     }
 }
 
@@ -284,16 +285,16 @@ pub(crate) struct Builder {
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
-    type SnapshotData = Contents;
+    type SnapshotData = SnapshotContents;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let view = ask(&self.work, Work::Persist).await?;
+        let view = submit(&self.work, Work::Persist).await?;
         self.persisted
             .send_replace(view.applied().map_or(0, |applied| applied.index.saturating_add(1)));
         let empty = Arc::clone(&view);
-        Ok(snapshot::of(view)?.unwrap_or_else(|| Snapshot {
+        Ok(snapshot::from_view(view)?.unwrap_or_else(|| Snapshot {
             meta: SnapshotMeta::default(),
-            snapshot: Contents::View(empty),
+            snapshot: SnapshotContents::View(empty),
         }))
     }
 }

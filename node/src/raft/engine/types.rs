@@ -15,8 +15,8 @@ use crate::{peer::PeerAddress, state::Response};
 openraft::declare_raft_types!(
     /// One shard's Raft: a leader per term, members by random u64.
     pub Types:
-        D = Data,
-        R = Answers,
+        D = EntryData,
+        R = Responses,
         NodeId = u64,
         Node = Member,
         Term = u64,
@@ -32,23 +32,23 @@ type Runtime = super::simulated::Runtime;
 pub(crate) type Committed = leader_id_std::CommittedLeaderId<u64>;
 pub(crate) type LogId = openraft::LogId<Committed>;
 pub(crate) type Vote = RaftVote<leader_id_std::LeaderId<u64, u64>>;
-pub(crate) type Payload = EntryPayload<Data, u64, Member>;
+pub(crate) type Payload = EntryPayload<EntryData, u64, Member>;
 pub(crate) type Entry = RaftEntry<Committed, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type StoredMembership = openraft::StoredMembership<Committed, u64, Member>;
 
 /// A proposal or a list of writes, as `state` encodes it (`state::codec::entry`). Shared, never copied, from the request that built it to the disk.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Data(pub Bytes);
+pub struct EntryData(pub Bytes);
 
-impl fmt::Debug for Data {
+impl fmt::Debug for EntryData {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
     }
 }
 
 /// The length only: values do not belong in a log line.
-impl fmt::Display for Data {
+impl fmt::Display for EntryData {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} bytes", self.0.len())
     }
@@ -56,9 +56,9 @@ impl fmt::Display for Data {
 
 /// What an entry's proposer is told: one answer per write, in their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answers(pub Vec<Response>);
+pub struct Responses(pub Vec<Response>);
 
-impl fmt::Display for Answers {
+impl fmt::Display for Responses {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} answers", self.0.len())
     }
@@ -77,7 +77,7 @@ pub struct Member {
 
 impl Member {
     /// Where this member is called.
-    pub(crate) fn called_at(&self, id: u64) -> PeerAddress {
+    pub(crate) fn peer_address(&self, id: u64) -> PeerAddress {
         let address = self.peer.clone();
         PeerAddress { id, address }
     }

@@ -8,11 +8,11 @@ use std::{
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::raft::core::Core;
-use crate::raft::engine::state_machine::progress::Progress;
+use crate::raft::engine::state_machine::progress::ApplyProgress;
 
 /// Stall from which a member should neither lead nor get requests, if another member's disk works.
-pub(crate) const SLOW: Duration = Duration::from_millis(1_500);
-/// Stall from which a member reports it to its peers: early enough for them to know before they reach [`SLOW`] themselves.
+pub(crate) const SLOW_STALL: Duration = Duration::from_millis(1_500);
+/// Stall from which a member reports it to its peers: early enough for them to know before they reach [`SLOW_STALL`] themselves.
 const REPORT_AFTER: Duration = Duration::from_millis(400);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Most time that one sample adds to a stall. During a longer gap the process did not run, so the gap says nothing about the disk.
@@ -22,15 +22,15 @@ const MAX_SAMPLE: Duration = Duration::from_millis(300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The caller: the log, or the state machine.
-    pub waiting: &'static str,
+    pub caller: &'static str,
     /// Duration of the wait, without the time for which the process was stopped.
-    pub since: Duration,
+    pub duration: Duration,
 }
 
 impl std::fmt::Display for Stall {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Stall { waiting, since } = self;
-        write!(formatter, "{waiting} has waited {} ms for the disk", since.as_millis())
+        let Stall { caller, duration } = self;
+        write!(formatter, "{caller} has waited {} ms for the disk", duration.as_millis())
     }
 }
 
@@ -58,14 +58,14 @@ struct State {
 }
 
 /// The stall of this member's disk, in relation to those of its peers.
-pub(crate) struct DiskStall {
+pub(crate) struct StallMonitor {
     core: Arc<Core>,
-    progress: Arc<Progress>,
+    progress: Arc<ApplyProgress>,
     state: Mutex<State>,
 }
 
-impl DiskStall {
-    pub(crate) fn new(core: Arc<Core>, progress: Arc<Progress>) -> Self {
+impl StallMonitor {
+    pub(crate) fn new(core: Arc<Core>, progress: Arc<ApplyProgress>) -> Self {
         let state = State {
             clock: StallClock {
                 sampled: Instant::now(),
@@ -74,7 +74,7 @@ impl DiskStall {
             last_append: None,
             last_reported: None,
         };
-        DiskStall {
+        StallMonitor {
             core,
             progress,
             state: Mutex::new(state),
@@ -87,12 +87,12 @@ impl DiskStall {
 
     /// The call that has waited longest, if any waits.
     pub(crate) fn current(&self) -> Option<Stall> {
-        let log = self.core.wal.metrics().call_under_way.map(|waited| (waited, "the log"));
-        let apply = self.progress.under_way().map(|waited| (waited, "the state machine"));
+        let log = self.core.wal.metrics().pending_io.map(|waited| (waited, "the log"));
+        let apply = self.progress.stalled_for().map(|waited| (waited, "the state machine"));
         let longest = log.max(apply);
         let waited = longest.map_or(Duration::ZERO, |(waited, _)| waited);
-        let since = self.lock().clock.sample(waited, Instant::now());
-        longest.map(|(_, waiting)| Stall { waiting, since })
+        let duration = self.lock().clock.sample(waited, Instant::now());
+        longest.map(|(_, caller)| Stall { caller, duration })
     }
 
     /// Samples the stall and reports it to the peers, until the task is aborted.
@@ -101,7 +101,7 @@ impl DiskStall {
         samples.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             samples.tick().await;
-            let is_stalled = self.current().is_some_and(|stall| stall.since >= REPORT_AFTER);
+            let is_stalled = self.current().is_some_and(|stall| stall.duration >= REPORT_AFTER);
             let space = self.core.transport.disk_space();
             space.set_stalled(is_stalled || self.leads_stalled_quorum());
             if is_stalled || space.is_any_peer_stalled() {
@@ -114,7 +114,7 @@ impl DiskStall {
     /// unnoticed. Only a leader reports the stalls of others: members that repeated each other's reports would never stop.
     fn leads_stalled_quorum(&self) -> bool {
         let space = self.core.transport.disk_space();
-        if !space.is_any_peer_stalled() || !self.core.leadership.borrow().own {
+        if !space.is_any_peer_stalled() || !self.core.leadership.borrow().is_leader {
             return false;
         }
         let voters = self.core.voters();
@@ -128,12 +128,12 @@ impl DiskStall {
 
     /// The stall, if it has lasted `limit` while another member leads and reports no stall of its own.
     pub(crate) fn isolated(&self, limit: Duration) -> Option<Stall> {
-        let stall = self.current().filter(|stall| stall.since >= limit)?;
+        let stall = self.current().filter(|stall| stall.duration >= limit)?;
         let (leader, at) = self.lock().last_append?;
         let space = self.core.transport.disk_space();
         // Later appends may be queued behind the stalled one, so any frame counts as a sign of life.
-        let has_led_during_stall = at.elapsed() <= stall.since + self.core.settings.election_timeout;
-        (has_led_during_stall && space.of(leader).is_some() && !space.is_stalled(leader)).then_some(stall)
+        let has_led_during_stall = at.elapsed() <= stall.duration + self.core.settings.election_timeout;
+        (has_led_during_stall && space.peer_free(leader).is_some() && !space.is_stalled(leader)).then_some(stall)
     }
 
     /// Whether a stall, here or on a peer, is recent enough to explain why no leader is heard.

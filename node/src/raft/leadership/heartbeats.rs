@@ -19,7 +19,7 @@ enum Contact {
         quorum_acked: Option<SerdeInstantOf<Types>>,
     },
     Follower {
-        leader_heard: Option<Instant>,
+        last_contact: Option<Instant>,
     },
 }
 
@@ -28,7 +28,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut ticks = tokio::time::interval(core.settings.heartbeat_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let metrics = core.raft.metrics();
-    let mut last = Contact::Follower { leader_heard: None };
+    let mut last = Contact::Follower { last_contact: None };
     let mut unresponsive = BTreeSet::new();
     loop {
         ticks.tick().await;
@@ -60,7 +60,7 @@ fn contact(core: &Core, metrics: &RaftMetrics<Types>) -> Contact {
         }
     } else {
         Contact::Follower {
-            leader_heard: core.heard_leader(),
+            last_contact: core.leader_contact(),
         }
     }
 }

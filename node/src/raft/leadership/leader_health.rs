@@ -2,12 +2,12 @@
 //! what the others tell of theirs, the clocks. Out: leadership in better hands, and what `write` takes meanwhile. Absent: the end of a
 //! process whose disk hangs (`lifecycle`).
 //!
-//! - A disk that keeps one call of the log or of the state machine waiting for [`SLOW`]: another member leads, unless too many disks are
+//! - A disk that keeps one call of the log or of the state machine waiting for [`SLOW_STALL`]: another member leads, unless too many disks are
 //!   stalled for an election. Heartbeats do not need the leader's disk, so a leader whose disk hangs would otherwise go on leading.
 //! - Little room: writes that add data are slowed down, so that they cannot overrun the reserve between two measurements.
 //! - No room above the reserve here, while a quorum has some: another member leads. No quorum with room: commands that add data are
 //!   refused, the others go on.
-//! - A clock that is off by more than [`SKEW_MS`] for [`SKEWED_FOR`]: a voter whose clock is not.
+//! - A clock that is off by more than [`MAX_SKEW_MS`] for [`MAX_SKEW_DURATION`]: a voter whose clock is not.
 //! - A member that is fenced: any other voter.
 
 use std::{
@@ -25,43 +25,43 @@ use tokio::{
 };
 
 use super::{
-    disk_stall::{DiskStall, SLOW},
+    disk_stall::{SLOW_STALL, StallMonitor},
     quorum_space::QuorumSpace,
     transfer::transfer,
 };
 use crate::{
     raft::{
         core::Core,
-        engine::{encoding::Attempt, state_machine::progress::Progress},
+        engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
         error::ProposeError,
     },
     state::{Command, Operation, View},
 };
 
 /// How often the member looks at itself.
-const LOOK: Duration = Duration::from_millis(100);
-/// Below this room, bytes, the writes that add data are limited per [`LOOK`] …
-const THROTTLE_BELOW: u64 = 1 << 30;
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Below this room, bytes, the writes that add data are limited per [`CHECK_INTERVAL`] …
+const THROTTLE_BELOW_BYTES: u64 = 1 << 30;
 /// … to this part of the room. Each byte is stored up to four times: in the log, the journal, the history and a table.
-const ROOM_SHARE: u64 = 8;
-/// Bytes per [`LOOK`] that are admitted however little room there is.
-const MIN_ADMITTED: u64 = 256 << 10;
+const FREE_DIVISOR: u64 = 8;
+/// Bytes per [`CHECK_INTERVAL`] that are admitted however little room there is.
+const MIN_ADMITTED_BYTES: u64 = 256 << 10;
 /// How far a leader's clock may be from the median of the voters' clocks, milliseconds …
-const SKEW_MS: u64 = 500;
+const MAX_SKEW_MS: u64 = 500;
 /// … and for how long it may be further.
-const SKEWED_FOR: Duration = Duration::from_secs(3);
+const MAX_SKEW_DURATION: Duration = Duration::from_secs(3);
 /// How long one attempt to hand over may take.
-const HAND_OVER: Duration = Duration::from_millis(1_000);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// How long steps of the clock are not told of again, so that one that will not stand still fills no log.
-const TOLD: Duration = Duration::from_secs(10);
+const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// After a hand-over, or a failed attempt, for want of room or for the clock: long enough that leadership does not go round in circles.
-const REST: Duration = Duration::from_secs(30);
+const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 /// Time for a new leader to learn the free space of every voter, and for a leadership transfer that timed out to finish after all.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
 
 /// What is taken into the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Intake {
+enum WriteMode {
     /// Everything.
     All,
     /// What adds no data.
@@ -71,37 +71,37 @@ enum Intake {
     /// Nothing: the log or the state machine itself waits for space, so nothing could be answered.
     Nothing,
     /// Nothing here: another member is about to lead.
-    Elsewhere,
+    Transferring,
 }
 
 /// Why another member should lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unfit {
-    Slow,
-    NoRoom,
-    Clock,
+    SlowDisk,
+    NoSpace,
+    ClockSkew,
     Fenced,
 }
 
 /// Looks at this member, and holds back what may not be proposed here.
 pub(crate) struct LeaderHealth {
     core: Arc<Core>,
-    progress: Arc<Progress>,
-    pub(crate) disk: DiskStall,
-    intake: watch::Sender<Intake>,
+    progress: Arc<ApplyProgress>,
+    pub(crate) disk: StallMonitor,
+    mode: watch::Sender<WriteMode>,
     /// Bytes of commands that add data since the last look; counted only while there is little room.
     admitted: AtomicU64,
     fenced: AtomicBool,
 }
 
 impl LeaderHealth {
-    pub(crate) fn new(core: Arc<Core>, progress: Arc<Progress>) -> Self {
+    pub(crate) fn new(core: Arc<Core>, progress: Arc<ApplyProgress>) -> Self {
         LeaderHealth {
-            disk: DiskStall::new(Arc::clone(&core), Arc::clone(&progress)),
+            disk: StallMonitor::new(Arc::clone(&core), Arc::clone(&progress)),
             admitted: AtomicU64::new(0),
             core,
             progress,
-            intake: watch::Sender::new(Intake::All),
+            mode: watch::Sender::new(WriteMode::All),
             fenced: AtomicBool::new(false),
         }
     }
@@ -115,24 +115,24 @@ impl LeaderHealth {
     }
 
     /// The outcome of a command of `bytes` that is not proposed here now; none when it may be.
-    pub(crate) fn refuses(&self, command: &Command, bytes: usize) -> Option<Attempt> {
-        let no_room = Attempt::Over(Err(ProposeError::NoRoom));
-        match *self.intake.borrow() {
-            Intake::All => self.is_throttled(command, bytes).then_some(Attempt::Untouched),
+    pub(crate) fn rejection(&self, command: &Command, bytes: usize) -> Option<ProposeAttempt> {
+        let no_space = ProposeAttempt::Done(Err(ProposeError::NoSpace));
+        match *self.mode.borrow() {
+            WriteMode::All => self.is_throttled(command, bytes).then_some(ProposeAttempt::NotProposed),
             // What this member found of itself as the leader: the next look forgets it, and the one that leads now decides.
-            _ if !self.core.leadership.borrow().own => None,
-            Intake::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_room),
-            Intake::DelayGrowth => grows(command, &self.core.views.latest()).then_some(Attempt::Untouched),
-            Intake::Nothing => Some(no_room),
-            Intake::Elsewhere => Some(Attempt::Untouched),
+            _ if !self.core.leadership.borrow().is_leader => None,
+            WriteMode::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_space),
+            WriteMode::DelayGrowth => grows(command, &self.core.views.latest()).then_some(ProposeAttempt::NotProposed),
+            WriteMode::Nothing => Some(no_space),
+            WriteMode::Transferring => Some(ProposeAttempt::NotProposed),
         }
     }
 
     fn is_throttled(&self, command: &Command, bytes: usize) -> bool {
-        let room = self.core.transport.disk_space().own();
-        room < THROTTLE_BELOW
+        let free = self.core.transport.disk_space().local_free();
+        free < THROTTLE_BELOW_BYTES
             && grows(command, &self.core.views.peek())
-            && self.admitted.fetch_add(bytes as u64, Ordering::Relaxed) >= (room / ROOM_SHARE).max(MIN_ADMITTED)
+            && self.admitted.fetch_add(bytes as u64, Ordering::Relaxed) >= (free / FREE_DIVISOR).max(MIN_ADMITTED_BYTES)
     }
 
     pub(crate) async fn watch(self: Arc<Self>) {
@@ -141,55 +141,55 @@ impl LeaderHealth {
     }
 
     async fn watch_fitness(&self) {
-        let mut looks = tokio::time::interval(LOOK);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut skewed_since = None;
-        let mut rest_until: Option<Instant> = None;
-        let mut told_until = Instant::now();
+        let mut cooldown_until: Option<Instant> = None;
+        let mut quiet_until = Instant::now();
         let mut settled_at = Instant::now() + SETTLING_TIME;
         loop {
-            looks.tick().await;
+            checks.tick().await;
             self.admitted.store(0, Ordering::Relaxed);
-            self.look_at_clock(&mut told_until);
-            let waits = self.core.wal.metrics().waiting_for_space || self.progress.waits_for_space();
-            self.core.transport.disk_space().set_blocked(waits);
-            if !self.core.leadership.borrow().own {
+            self.check_clock(&mut quiet_until);
+            let blocked = self.core.wal.metrics().waiting_for_space || self.progress.is_waiting_for_space();
+            self.core.transport.disk_space().set_blocked(blocked);
+            if !self.core.leadership.borrow().is_leader {
                 skewed_since = None;
                 settled_at = Instant::now() + SETTLING_TIME;
-                self.set_intake(Intake::All);
+                self.set_mode(WriteMode::All);
                 continue;
             }
-            let skewed = self.core.transport.clock().skew_ms().unsigned_abs() > SKEW_MS;
+            let skewed = self.core.transport.clock().skew_ms().unsigned_abs() > MAX_SKEW_MS;
             skewed_since = if skewed { skewed_since.or(Some(Instant::now())) } else { None };
-            let rested = rest_until.is_none_or(|until| Instant::now() >= until);
+            let cooled_down = cooldown_until.is_none_or(|until| Instant::now() >= until);
             let unfit = self
                 .unfit(skewed_since)
-                .filter(|unfit| rested || matches!(unfit, Unfit::Slow | Unfit::Fenced));
+                .filter(|unfit| cooled_down || matches!(unfit, Unfit::SlowDisk | Unfit::Fenced));
             if let Some(unfit) = unfit {
                 self.yield_leadership(unfit).await;
-                rest_until = Some(Instant::now() + REST);
+                cooldown_until = Some(Instant::now() + TRANSFER_COOLDOWN);
                 settled_at = Instant::now() + SETTLING_TIME;
             }
             let quorum_space = self.quorum_space(None);
-            self.set_intake(match unfit {
+            self.set_mode(match unfit {
                 // It is asked again at the next look; nothing can be stored here meanwhile.
-                Some(Unfit::Slow) => Intake::Elsewhere,
-                _ if waits => Intake::Nothing,
-                _ if self.core.transport.disk_space().own() > 0 && quorum_space == QuorumSpace::Free => Intake::All,
-                _ if quorum_space != QuorumSpace::Full && Instant::now() < settled_at => Intake::DelayGrowth,
-                _ => Intake::NoGrowth,
+                Some(Unfit::SlowDisk) => WriteMode::Transferring,
+                _ if blocked => WriteMode::Nothing,
+                _ if self.core.transport.disk_space().local_free() > 0 && quorum_space == QuorumSpace::Free => WriteMode::All,
+                _ if quorum_space != QuorumSpace::Full && Instant::now() < settled_at => WriteMode::DelayGrowth,
+                _ => WriteMode::NoGrowth,
             });
         }
     }
 
     /// A step of this machine's clock is told of.
-    fn look_at_clock(&self, told_until: &mut Instant) {
+    fn check_clock(&self, quiet_until: &mut Instant) {
         let clock = self.core.transport.clock();
         // Entries replayed after a start may bear a later stamp than the state that was opened.
-        clock.hear_stamp(self.core.views.latest().stamp_ms());
-        let step = clock.look().filter(|_| Instant::now() >= *told_until);
+        clock.observe_timestamp(self.core.views.latest().clock_ms());
+        let step = clock.poll().filter(|_| Instant::now() >= *quiet_until);
         if let Some(step_ms) = step {
-            *told_until = Instant::now() + TOLD;
+            *quiet_until = Instant::now() + CLOCK_WARNING_INTERVAL;
             tracing::warn!(
                 step_ms,
                 "this machine's clock was stepped, or the machine was suspended: expiry goes on by monotonic time; look at the machine's \
@@ -199,36 +199,37 @@ impl LeaderHealth {
     }
 
     fn unfit(&self, skewed_since: Option<Instant>) -> Option<Unfit> {
-        if self.disk.current().is_some_and(|stall| stall.since >= SLOW) {
-            Some(Unfit::Slow)
+        if self.disk.current().is_some_and(|stall| stall.duration >= SLOW_STALL) {
+            Some(Unfit::SlowDisk)
         } else if self.is_fenced() {
             Some(Unfit::Fenced)
-        } else if self.core.transport.disk_space().own() == 0 && self.quorum_space(Some(self.core.settings.id)) == QuorumSpace::Free {
-            Some(Unfit::NoRoom)
+        } else if self.core.transport.disk_space().local_free() == 0 && self.quorum_space(Some(self.core.settings.id)) == QuorumSpace::Free
+        {
+            Some(Unfit::NoSpace)
         } else {
             skewed_since
-                .is_some_and(|since| since.elapsed() >= SKEWED_FOR)
-                .then_some(Unfit::Clock)
+                .is_some_and(|since| since.elapsed() >= MAX_SKEW_DURATION)
+                .then_some(Unfit::ClockSkew)
         }
     }
 
     async fn yield_leadership(&self, unfit: Unfit) {
         let (space, clock) = (self.core.transport.disk_space(), self.core.transport.clock());
-        let better = |member: u64| match unfit {
+        let eligible = |member: u64| match unfit {
             _ if space.is_stalled(member) => false,
-            Unfit::Slow | Unfit::Fenced => true,
-            Unfit::NoRoom => space.of(member).is_some_and(|room| room > 0),
-            Unfit::Clock => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= SKEW_MS),
+            Unfit::SlowDisk | Unfit::Fenced => true,
+            Unfit::NoSpace => space.peer_free(member).is_some_and(|free| free > 0),
+            Unfit::ClockSkew => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= MAX_SKEW_MS),
         };
-        let own = self.core.settings.id;
+        let own_id = self.core.settings.id;
         let voters = self.core.voters();
-        if !voters.iter().any(|id| *id != own && better(*id)) {
+        if !voters.iter().any(|id| *id != own_id && eligible(*id)) {
             return;
         }
         // A vote must be flushed. Without a majority of working disks a hand-over would only leave the group without a leader.
         let can_vote = |id: &&u64| {
-            if **id == own {
-                unfit != Unfit::Slow
+            if **id == own_id {
+                unfit != Unfit::SlowDisk
             } else {
                 !space.is_stalled(**id)
             }
@@ -237,30 +238,30 @@ impl LeaderHealth {
             return;
         }
         let reason = match unfit {
-            Unfit::Slow => self
+            Unfit::SlowDisk => self
                 .disk
                 .current()
                 .map_or_else(|| "the disk is slow".to_owned(), |stall| stall.to_string()),
             Unfit::Fenced => "this member is fenced".to_owned(),
-            Unfit::NoRoom => "the disk has no room above its reserve".to_owned(),
-            Unfit::Clock => format!("the clock is {} ms from the median of the voters' clocks", clock.skew_ms()),
+            Unfit::NoSpace => "the disk has no room above its reserve".to_owned(),
+            Unfit::ClockSkew => format!("the clock is {} ms from the median of the voters' clocks", clock.skew_ms()),
         };
         tracing::warn!(reason, "another member should lead");
-        self.set_intake(Intake::Elsewhere);
-        if let Err(error) = transfer(&self.core, Instant::now() + HAND_OVER, better).await {
+        self.set_mode(WriteMode::Transferring);
+        if let Err(error) = transfer(&self.core, Instant::now() + TRANSFER_TIMEOUT, eligible).await {
             tracing::warn!(%error, "leadership could not be handed over");
         }
     }
 
-    fn set_intake(&self, intake: Intake) {
-        self.intake.send_if_modified(|known| {
-            let changed = *known != intake;
-            if changed && matches!(intake, Intake::NoGrowth | Intake::Nothing) {
-                tracing::warn!(?intake, "the shard's disks have no room above their reserve: growth is refused");
-            } else if changed && matches!(known, Intake::NoGrowth | Intake::Nothing) {
+    fn set_mode(&self, mode: WriteMode) {
+        self.mode.send_if_modified(|current| {
+            let changed = *current != mode;
+            if changed && matches!(mode, WriteMode::NoGrowth | WriteMode::Nothing) {
+                tracing::warn!(?mode, "the shard's disks have no room above their reserve: growth is refused");
+            } else if changed && matches!(current, WriteMode::NoGrowth | WriteMode::Nothing) {
                 tracing::info!("the shard's disks have room again");
             }
-            *known = intake;
+            *current = mode;
             changed
         });
     }
@@ -268,26 +269,26 @@ impl LeaderHealth {
     /// Free space of the voters, as they last reported it. The member `without` counts as full.
     fn quorum_space(&self, without: Option<u64>) -> QuorumSpace {
         let space = self.core.transport.disk_space();
-        let room = |id: u64| {
+        let free = |id: u64| {
             if Some(id) == without {
                 Some(0)
             } else if id == self.core.settings.id {
-                Some(space.own())
+                Some(space.local_free())
             } else {
-                space.of(id)
+                space.peer_free(id)
             }
         };
         let metrics = self.core.raft.metrics();
         // Two sets while one replaces another.
         let voters = metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
-        QuorumSpace::of(&voters, room)
+        QuorumSpace::of(&voters, free)
     }
 }
 
 /// Whether a command adds data. What frees it, and what configures the shard, must go on when the disks are full.
 fn grows(command: &Command, view: &View) -> bool {
     match command {
-        Command::Write(write) => write.all_operations().any(Operation::grows),
+        Command::Write(write) => write.all_operations().any(Operation::may_grow),
         Command::PutTenant { name, .. } => view.tenant(name).is_none(),
         Command::Sweep { .. }
         | Command::SweepTenant { .. }

@@ -71,7 +71,7 @@ impl GroupStatus {
             applied_index: metrics.last_applied.map(|id| id.index),
             last_heartbeat_age: match metrics.state {
                 ServerState::Leader => metrics.last_quorum_acked.map(|at| at.elapsed()),
-                _ => core.heard_leader().map(|at| at.elapsed()),
+                _ => core.leader_contact().map(|at| at.elapsed()),
             },
             members,
             clock_skew_ms: core.transport.clock().skew_ms(),
@@ -108,30 +108,33 @@ impl StatusWatch {
         let metrics = self.core.raft.metrics();
         let mut server = self.core.raft.server_metrics();
         let lease = self.core.settings.lease();
-        let mut membership_at = None;
-        let mut known = None;
-        let mut ended = false;
+        let mut membership_id = None;
+        let mut last_published = None;
+        let mut stopped = false;
         loop {
             server.borrow_and_update();
             {
-                let now = metrics.borrow_watched();
-                if let Err(fatal) = &now.running_state {
+                let current = metrics.borrow_watched();
+                if let Err(fatal) = &current.running_state {
                     if !self.core.is_draining() {
                         self.core.fail(format!("consensus has stopped: {fatal}"));
                     }
-                    ended = true;
+                    stopped = true;
                 }
-                if ended {
+                if stopped {
                     // No member leads from here any more, and every caller that waits for an answer is told.
-                    self.core.publish_leadership(Leadership::OVER);
+                    self.core.publish_leadership(Leadership::STOPPED);
                     return;
                 }
-                if membership_at != Some(*now.membership_config.log_id()) {
-                    membership_at = Some(*now.membership_config.log_id());
-                    self.core.transport.clock().set_voters(now.membership_config.voter_ids().collect());
+                if membership_id != Some(*current.membership_config.log_id()) {
+                    membership_id = Some(*current.membership_config.log_id());
+                    self.core
+                        .transport
+                        .clock()
+                        .set_voters(current.membership_config.voter_ids().collect());
                 }
-                let leadership = self.leadership_of(&now, lease);
-                self.core.transport.clock().set_leading(leadership.own);
+                let leadership = self.leadership_of(&current, lease);
+                self.core.transport.clock().set_leading(leadership.is_leader);
                 self.core.publish_leadership(leadership);
             }
             let status = GroupStatus::of(&self.core);
@@ -142,29 +145,29 @@ impl StatusWatch {
                 status.leader.clone(),
                 status.members.clone(),
             );
-            if known.as_ref() != Some(&coarse) {
-                known = Some(coarse);
+            if last_published.as_ref() != Some(&coarse) {
+                last_published = Some(coarse);
                 self.published.send_replace(status);
             }
             // The end of the pause is what notices that a quorum is no longer heard.
             match tokio::time::timeout(self.core.settings.heartbeat_interval, server.changed()).await {
                 Ok(Ok(())) | Err(_) => {}
                 // The figures' last word says why.
-                Ok(Err(_)) => ended = true,
+                Ok(Err(_)) => stopped = true,
             }
         }
     }
 
     fn leadership_of(&self, metrics: &RaftMetrics<Types>, lease: Duration) -> Leadership {
-        let own = metrics.state == ServerState::Leader && metrics.current_leader == Some(self.core.settings.id);
+        let is_leader = metrics.state == ServerState::Leader && metrics.current_leader == Some(self.core.settings.id);
         let alone = metrics.membership_config.voter_ids().count() == 1;
         // A leader that has just been elected has heard a quorum: of votes.
-        let quorum = own && (alone || metrics.last_quorum_acked.is_none_or(|at| at.elapsed() < 2 * lease));
+        let has_quorum = is_leader && (alone || metrics.last_quorum_acked.is_none_or(|at| at.elapsed() < 2 * lease));
         Leadership {
             term: metrics.current_term,
             leader: metrics.current_leader,
-            own,
-            quorum,
+            is_leader,
+            has_quorum,
         }
     }
 }

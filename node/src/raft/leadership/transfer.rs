@@ -17,7 +17,7 @@ use crate::raft::error::TransferError;
 /// [`TransferError`].
 pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u64) -> bool) -> Result<(), TransferError> {
     let mut metrics = core.raft.metrics();
-    let mut asked: Option<(u64, Instant)> = None;
+    let mut pending: Option<(u64, Instant)> = None;
     loop {
         let target = {
             let now = metrics.borrow_and_update();
@@ -26,25 +26,25 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
             }
             match now.current_leader {
                 Some(leader) if leader != core.settings.id => return Ok(()),
-                Some(_) if now.membership_config.voter_ids().count() <= 1 => return Err(TransferError::Alone),
+                Some(_) if now.membership_config.voter_ids().count() <= 1 => return Err(TransferError::NoOtherVoter),
                 Some(_) => successor(core, &now, &eligible),
                 None => None,
             }
         };
         // Asked once, a target has the time of an election; after that, another one (or the same one again) is asked.
         let now = Instant::now();
-        asked = asked.filter(|(_, until)| now < *until);
-        if let Some(target) = target.filter(|_| asked.is_none()) {
+        pending = pending.filter(|(_, until)| now < *until);
+        if let Some(target) = target.filter(|_| pending.is_none()) {
             tracing::info!(target = format_args!("{target:x}"), "handing leadership over");
             core.raft
                 .trigger()
                 .transfer_leader(target)
                 .await
                 .map_err(|fatal| TransferError::Failed(fatal.to_string()))?;
-            asked = Some((target, now + core.settings.election_timeout));
+            pending = Some((target, now + core.settings.election_timeout));
         }
         // With no member to ask, only news can change that.
-        let until = asked.map_or(deadline, |(_, until)| until.min(deadline));
+        let until = pending.map_or(deadline, |(_, until)| until.min(deadline));
         match tokio::time::timeout_at(until, metrics.changed()).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Err(TransferError::Failed("consensus has stopped".to_owned())),
@@ -57,16 +57,16 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
 /// The voter that answered last among those that have the last entry and have answered recently.
 fn successor(core: &Core, metrics: &RaftMetrics<Types>, eligible: impl Fn(u64) -> bool) -> Option<u64> {
     let matched = metrics.replication.as_ref()?;
-    let heard = metrics.heartbeat.as_ref()?;
-    let fresh = core.settings.recent_ack();
+    let acked = metrics.heartbeat.as_ref()?;
+    let max_age = core.settings.recent_ack();
     let candidates = metrics
         .membership_config
         .voter_ids()
         .filter(|id| *id != core.settings.id && eligible(*id))
         .filter_map(|id| {
-            let complete = matched.get(&id)?.as_ref().map(|matched| matched.index) >= metrics.last_log_index;
-            let age = heard.get(&id)?.as_ref()?.elapsed();
-            (complete && age <= fresh).then_some((age, id))
+            let up_to_date = matched.get(&id)?.as_ref().map(|matched| matched.index) >= metrics.last_log_index;
+            let age = acked.get(&id)?.as_ref()?.elapsed();
+            (up_to_date && age <= max_age).then_some((age, id))
         });
     candidates.min().map(|(_, id)| id)
 }

@@ -12,221 +12,232 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::reads::{Recency, Used};
+use super::reads::{AccessTime, ReadRecency};
 use crate::{
-    state::{Bound, Room, Stocked, TenantId, View, Write},
+    state::{Capacity, RecordStat, TenantId, View, WorkLimit, Write},
     storage::StoreError,
 };
 
 /// Records that a pool keeps beyond what was asked for …
-const KEPT: usize = 1_000;
+const MAX_CANDIDATES: usize = 1_000;
 /// … and how long their keys may be together.
-const KEPT_BYTES: usize = 256 << 10;
+const MAX_KEY_BYTES: usize = 256 << 10;
 /// Looks for one write.
-const LOOKS: usize = 10;
+const MAX_SCANS: usize = 10;
 /// For so long a record that was given to a write is not counted on for another one: most likely it is gone, or will be …
-const GIVEN: Duration = Duration::from_millis(500);
+const RESERVATION_TTL: Duration = Duration::from_millis(500);
 /// … The other gets it all the same, in case that the first was refused, unless more writes than these have asked meanwhile.
-const FEW: usize = 8;
+const MAX_SHARING_WRITES: usize = 8;
 
 /// What a write needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct VictimQuery {
     pub(crate) tenant: TenantId,
     /// What it brings; nothing when the cache is to shrink, because its quota was lowered.
-    pub(crate) room: Room,
+    pub(crate) space: Capacity,
     /// Records that it names: they stay.
-    pub(crate) own: Vec<String>,
+    pub(crate) protected: Vec<String>,
 }
 
 /// Cold records of one tenant.
 #[derive(Default)]
-pub(crate) struct Pool {
+pub(crate) struct EvictionPool {
     /// Coldest first.
-    cold: Vec<Cold>,
+    candidates: Vec<Candidate>,
     /// Where the next look begins; empty at the beginning, and where one look sees all.
-    from: String,
+    cursor: String,
     /// When the last writes were answered.
-    answered: Vec<Instant>,
+    recent_choices: Vec<Instant>,
 }
 
-struct Cold {
-    record: Stocked,
-    used: Used,
-    given: Option<Instant>,
+struct Candidate {
+    record: RecordStat,
+    used: AccessTime,
+    reserved_at: Option<Instant>,
 }
 
-impl Cold {
-    fn is_given(&self, now: Instant) -> bool {
-        self.given.is_some_and(|given| is_recent(given, now))
+impl Candidate {
+    fn is_reserved(&self, now: Instant) -> bool {
+        self.reserved_at.is_some_and(|reserved_at| is_recent(reserved_at, now))
     }
 }
 
-fn is_recent(then: Instant, now: Instant) -> bool {
-    now.saturating_duration_since(then) < GIVEN
+fn is_recent(time: Instant, now: Instant) -> bool {
+    now.saturating_duration_since(time) < RESERVATION_TTL
 }
 
 /// What was found for a write.
 #[derive(Default)]
-struct Chosen {
+struct Selection {
     /// Their places in the pool.
-    places: Vec<usize>,
-    room: Room,
+    indexes: Vec<usize>,
+    freed: Capacity,
     key_bytes: usize,
 }
 
-impl Chosen {
-    fn is_enough(&self, need: &Need<'_>) -> bool {
-        let lacks = need.lacks;
-        let full = self.places.len() >= need.most || self.key_bytes >= Write::VICTIM_BYTES;
-        full || (self.room.records >= lacks.records && self.room.bytes >= lacks.bytes)
+impl Selection {
+    fn is_enough(&self, criteria: &Criteria<'_>) -> bool {
+        let shortfall = criteria.shortfall;
+        let full = self.indexes.len() >= criteria.max_records || self.key_bytes >= Write::MAX_VICTIM_BYTES;
+        full || (self.freed.records >= shortfall.records && self.freed.bytes >= shortfall.bytes)
     }
 }
 
 /// What a choice goes by.
-struct Need<'w> {
-    lacks: Room,
+struct Criteria<'w> {
+    shortfall: Capacity,
     /// So many records at most.
-    most: usize,
-    own: HashSet<&'w str>,
+    max_records: usize,
+    protected: HashSet<&'w str>,
     now: Instant,
     /// Whether records that were given to others are given again.
-    again: bool,
+    reuse_reserved: bool,
 }
 
-impl Pool {
+impl EvictionPool {
     /// The keys of records that may go for this write, coldest first: enough of them, or all that there are. None when as many as a write may
     /// have would leave the cache above its quota: they would be logged and evicted for nothing, again and again. Blocks.
     ///
     /// # Errors
     /// Those of the store.
-    pub(crate) fn choose(&mut self, view: &View, recency: &Recency, wanted: &Wanted, now: Instant) -> Result<Vec<String>, StoreError> {
-        self.answered.retain(|then| is_recent(*then, now));
-        let shrinks = wanted.room == Room::default();
-        let mut need = Need {
-            lacks: view.lacks(wanted.tenant, wanted.room),
-            most: if shrinks { Bound::STEP.rows as usize } else { Write::VICTIMS },
-            own: wanted.own.iter().map(String::as_str).collect(),
+    pub(crate) fn choose(
+        &mut self,
+        view: &View,
+        recency: &ReadRecency,
+        query: &VictimQuery,
+        now: Instant,
+    ) -> Result<Vec<String>, StoreError> {
+        self.recent_choices.retain(|time| is_recent(*time, now));
+        let shrinks = query.space == Capacity::default();
+        let mut criteria = Criteria {
+            shortfall: view.shortfall(query.tenant, query.space),
+            max_records: if shrinks {
+                WorkLimit::STEP.rows as usize
+            } else {
+                Write::MAX_VICTIMS
+            },
+            protected: query.protected.iter().map(String::as_str).collect(),
             now,
-            again: self.answered.len() <= FEW,
+            reuse_reserved: self.recent_choices.len() <= MAX_SHARING_WRITES,
         };
-        let mut seen_all = false;
-        for _ in 0..LOOKS {
-            self.drop_warm(view, recency, wanted.tenant, &need)?;
-            if self.pick(&need).is_enough(&need) || (seen_all && need.again) {
+        let mut scanned_all = false;
+        for _ in 0..MAX_SCANS {
+            self.drop_warm(view, recency, query.tenant, &criteria)?;
+            if self.pick(&criteria).is_enough(&criteria) || (scanned_all && criteria.reuse_reserved) {
                 break;
             }
-            if seen_all {
+            if scanned_all {
                 // More writers than records: they share what there is.
-                need.again = true;
+                criteria.reuse_reserved = true;
             } else {
-                seen_all = self.look(view, recency, wanted.tenant, now)?;
+                scanned_all = self.scan(view, recency, query.tenant, now)?;
             }
         }
-        let chosen = self.pick(&need);
-        if !shrinks && !self.helps(&chosen, view.lacks(wanted.tenant, Room::default())) {
+        let selection = self.pick(&criteria);
+        if !shrinks && !self.restores_quota(&selection, view.shortfall(query.tenant, Capacity::default())) {
             return Ok(Vec::new());
         }
-        let mut keys = Vec::with_capacity(chosen.places.len());
-        for place in chosen.places {
-            if let Some(cold) = self.cold.get_mut(place) {
-                cold.given = Some(now);
-                keys.push(cold.record.key.clone());
+        let mut keys = Vec::with_capacity(selection.indexes.len());
+        for position in selection.indexes {
+            if let Some(entry) = self.candidates.get_mut(position) {
+                entry.reserved_at = Some(now);
+                keys.push(entry.record.key.clone());
             }
         }
-        self.answered.push(now);
-        self.cut(now);
+        self.recent_choices.push(now);
+        self.trim(now);
         Ok(keys)
     }
 
     /// Whether a cache that is so far above its quota is within it without these.
-    fn helps(&self, chosen: &Chosen, over: Room) -> bool {
-        let bytes: u64 = chosen
-            .places
+    fn restores_quota(&self, selection: &Selection, excess: Capacity) -> bool {
+        let bytes: u64 = selection
+            .indexes
             .iter()
-            .filter_map(|place| self.cold.get(*place))
-            .map(|cold| cold.record.bytes)
+            .filter_map(|position| self.candidates.get(*position))
+            .map(|entry| entry.record.bytes)
             .sum();
-        chosen.places.len() as u64 >= over.records && bytes >= over.bytes
+        selection.indexes.len() as u64 >= excess.records && bytes >= excess.bytes
     }
 
     /// Drops those that would be picked and are gone or were used since, until none of them is.
-    fn drop_warm(&mut self, view: &View, recency: &Recency, tenant: TenantId, need: &Need<'_>) -> Result<(), StoreError> {
-        let mut looked_at = HashSet::new();
+    fn drop_warm(&mut self, view: &View, recency: &ReadRecency, tenant: TenantId, criteria: &Criteria<'_>) -> Result<(), StoreError> {
+        let mut checked = HashSet::new();
         loop {
             let mut warm = HashSet::new();
-            for place in self.pick(need).places {
-                let Some(Cold { record, used, .. }) = self.cold.get(place) else {
+            for position in self.pick(criteria).indexes {
+                let Some(Candidate { record, used, .. }) = self.candidates.get(position) else {
                     continue;
                 };
-                if !looked_at.insert(record.key.clone()) {
+                if !checked.insert(record.key.clone()) {
                     continue;
                 }
                 let read = recency.last_read(tenant, &record.key).is_some_and(|read| read > *used);
-                if read || view.written_at(tenant, &record.key)? != Some(record.revision) {
+                if read || view.record_revision(tenant, &record.key)? != Some(record.revision) {
                     warm.insert(record.key.clone());
                 }
             }
             if warm.is_empty() {
                 return Ok(());
             }
-            self.cold.retain(|cold| !warm.contains(&cold.record.key));
+            self.candidates.retain(|entry| !warm.contains(&entry.record.key));
         }
     }
 
-    fn pick(&self, need: &Need<'_>) -> Chosen {
-        let mut chosen = Chosen::default();
-        for (place, cold) in self.cold.iter().enumerate() {
-            if chosen.is_enough(need) {
+    fn pick(&self, criteria: &Criteria<'_>) -> Selection {
+        let mut selection = Selection::default();
+        for (position, entry) in self.candidates.iter().enumerate() {
+            if selection.is_enough(criteria) {
                 break;
             }
-            let counts = !cold.is_given(need.now);
-            if need.own.contains(cold.record.key.as_str()) || !(counts || need.again) {
+            let counts = !entry.is_reserved(criteria.now);
+            if criteria.protected.contains(entry.record.key.as_str()) || !(counts || criteria.reuse_reserved) {
                 continue;
             }
-            chosen.places.push(place);
-            chosen.key_bytes += cold.record.key.len();
+            selection.indexes.push(position);
+            selection.key_bytes += entry.record.key.len();
             if counts {
-                chosen.room.records += 1;
-                chosen.room.bytes += cold.record.bytes;
+                selection.freed.records += 1;
+                selection.freed.bytes += entry.record.bytes;
             }
         }
-        chosen
+        selection
     }
 
     /// Looks at the next records, and puts those into the pool that are not there. Whether these are all of the tenant.
-    fn look(&mut self, view: &View, recency: &Recency, tenant: TenantId, now: Instant) -> Result<bool, StoreError> {
-        let (records, next) = view.stock(tenant, &self.from)?;
-        let is_all = self.from.is_empty() && next.is_none();
-        self.from = next.unwrap_or_default();
+    fn scan(&mut self, view: &View, recency: &ReadRecency, tenant: TenantId, now: Instant) -> Result<bool, StoreError> {
+        let (records, next) = view.record_stats(tenant, &self.cursor)?;
+        let is_all = self.cursor.is_empty() && next.is_none();
+        self.cursor = next.unwrap_or_default();
         // What was known of them is old, but for who was given them.
-        let mut known: HashMap<String, Cold> = self.cold.drain(..).map(|cold| (cold.record.key.clone(), cold)).collect();
+        let mut previous: HashMap<String, Candidate> = self.candidates.drain(..).map(|entry| (entry.record.key.clone(), entry)).collect();
         for record in records {
-            let written = Used::written(record.revision);
-            self.cold.push(Cold {
+            let written = AccessTime::written(record.revision);
+            self.candidates.push(Candidate {
                 used: recency.last_read(tenant, &record.key).map_or(written, |read| read.max(written)),
-                given: known.remove(&record.key).and_then(|cold| cold.given),
+                reserved_at: previous.remove(&record.key).and_then(|entry| entry.reserved_at),
                 record,
             });
         }
         if !is_all {
-            self.cold.extend(known.into_values().filter(|cold| !cold.is_given(now)));
+            self.candidates
+                .extend(previous.into_values().filter(|entry| !entry.is_reserved(now)));
         }
-        self.cold.sort_by_key(|cold| cold.used);
+        self.candidates.sort_by_key(|entry| entry.used);
         Ok(is_all)
     }
 
     /// Forgets the warmest.
-    fn cut(&mut self, now: Instant) {
+    fn trim(&mut self, now: Instant) {
         let (mut kept, mut bytes) = (0, 0);
-        self.cold.retain(|cold| {
-            if !cold.is_given(now) {
+        self.candidates.retain(|entry| {
+            if !entry.is_reserved(now) {
                 kept += 1;
-                bytes += cold.record.key.len();
+                bytes += entry.record.key.len();
             }
-            kept <= KEPT && bytes <= KEPT_BYTES
+            kept <= MAX_CANDIDATES && bytes <= MAX_KEY_BYTES
         });
-        self.cold.shrink_to(2 * KEPT);
+        self.candidates.shrink_to(2 * MAX_CANDIDATES);
     }
 }
 
@@ -236,7 +247,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        state::{Applied, Body, Command, Condition, Input, Kind, Machine, Operation, Proposal, Put, Ttl},
+        state::{Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, Operation, Proposal, Put, Ttl},
         storage::FjallStore,
     };
 
@@ -244,16 +255,16 @@ mod tests {
 
     /// A write may name victims with 1 MiB of keys: here that is half of the records.
     #[test]
-    fn nothing_goes_for_a_write_that_has_no_room_all_the_same() {
+    fn nothing_is_evicted_if_the_write_would_still_exceed_the_quota() {
         let directory = tempfile::tempdir().unwrap();
         let (mut machine, views) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
         let mut index = 0;
         let mut run = |command| {
             index += 1;
-            let proposal = Proposal { stamp_ms: 1, command };
-            let id = Applied { term: 1, index };
-            let body = Body::Proposal(proposal);
-            machine.apply(vec![Input { id, body }]).unwrap();
+            let proposal = Proposal { time_ms: 1, command };
+            let id = EntryId { term: 1, index };
+            let body = EntryBody::Proposal(proposal);
+            machine.apply(vec![CommittedEntry { id, body }]).unwrap();
         };
         let quota = |quota_keys| Command::PutTenant {
             name: "t".to_owned(),
@@ -286,23 +297,23 @@ mod tests {
         };
         run(Command::Write(Write {
             operations: (0..1_100).map(put).collect(),
-            ..Write::one(TENANT, put(0))
+            ..Write::single(TENANT, put(0))
         }));
         let choose = |records| {
-            let room = Room { records, bytes: records };
-            let wanted = Wanted {
+            let space = Capacity { records, bytes: records };
+            let query = VictimQuery {
                 tenant: TENANT,
-                room,
-                own: Vec::new(),
+                space,
+                protected: Vec::new(),
             };
-            let chosen = Pool::default().choose(&views.latest(), &Recency::default(), &wanted, Instant::now());
-            chosen.unwrap().len()
+            let selection = EvictionPool::default().choose(&views.latest(), &ReadRecency::default(), &query, Instant::now());
+            selection.unwrap().len()
         };
         assert_eq!(choose(1), 1);
         run(quota(1_000));
         assert_eq!(choose(1), 101);
         run(quota(10));
         assert_eq!(choose(1), 0);
-        assert_eq!(choose(0), Bound::STEP.rows as usize, "it shrinks in steps");
+        assert_eq!(choose(0), WorkLimit::STEP.rows as usize, "it shrinks in steps");
     }
 }

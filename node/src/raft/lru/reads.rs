@@ -11,34 +11,34 @@ use std::{
 use crate::state::TenantId;
 
 /// Reads of one tenant that are remembered, bytes …
-const TENANT_BYTES: usize = 4 << 20;
+const MAX_TENANT_BYTES: usize = 4 << 20;
 /// … and of all tenants together.
-const MEMBER_BYTES: usize = 64 << 20;
+const MAX_TOTAL_BYTES: usize = 64 << 20;
 /// What a key takes beside its own bytes: its place in a table that is half empty, and the allocation.
-const BESIDE: usize = 80;
+const KEY_OVERHEAD: usize = 80;
 
 /// Reads that the leader has not been told of, bytes: of one tenant …
-const UNTOLD_TENANT_BYTES: usize = 64 << 10;
+const MAX_TENANT_REPORT_BYTES: usize = 64 << 10;
 /// … and of all together. What comes above it until the next call is not told.
-const UNTOLD_BYTES: usize = 1 << 20;
+const MAX_REPORT_BYTES: usize = 1 << 20;
 
 /// When a record was used: after the write of a revision, and among reads of the same state in the order in which they came.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Used {
+pub(crate) struct AccessTime {
     revision: u64,
     order: u64,
 }
 
-impl Used {
+impl AccessTime {
     /// By the write of this revision.
     pub(crate) fn written(revision: u64) -> Self {
-        Used { revision, order: 0 }
+        AccessTime { revision, order: 0 }
     }
 }
 
 /// A read, as the leader is told of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Read {
+pub(crate) struct ReadEvent {
     pub(crate) tenant: TenantId,
     pub(crate) key: String,
     /// Of the state that was read.
@@ -47,108 +47,108 @@ pub(crate) struct Read {
 
 /// The reads that one member remembers.
 #[derive(Default)]
-pub(crate) struct Recency(Mutex<Reads>);
+pub(crate) struct ReadRecency(Mutex<Reads>);
 
 #[derive(Default)]
 struct Reads {
     order: u64,
-    tenants: HashMap<TenantId, Halves>,
+    tenants: HashMap<TenantId, Generations>,
     bytes: usize,
-    untold: HashMap<TenantId, Half>,
-    untold_bytes: usize,
+    unreported: HashMap<TenantId, ReadSet>,
+    unreported_bytes: usize,
 }
 
 #[derive(Default)]
-struct Halves {
-    newer: Half,
-    older: Half,
+struct Generations {
+    newer: ReadSet,
+    older: ReadSet,
 }
 
 #[derive(Default)]
-struct Half {
-    keys: HashMap<Box<str>, Used>,
+struct ReadSet {
+    keys: HashMap<Box<str>, AccessTime>,
     bytes: usize,
 }
 
-impl Half {
+impl ReadSet {
     /// Answers how many bytes that has taken.
-    fn note(&mut self, key: &str, used: Used) -> usize {
-        if let Some(known) = self.keys.get_mut(key) {
-            *known = used.max(*known);
+    fn insert(&mut self, key: &str, used: AccessTime) -> usize {
+        if let Some(last) = self.keys.get_mut(key) {
+            *last = used.max(*last);
             return 0;
         }
         self.keys.insert(key.into(), used);
-        let taken = key.len() + BESIDE;
-        self.bytes += taken;
-        taken
+        let added = key.len() + KEY_OVERHEAD;
+        self.bytes += added;
+        added
     }
 }
 
-impl Recency {
+impl ReadRecency {
     fn reads(&self) -> MutexGuard<'_, Reads> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that a record was read in the state of this revision. `tell` keeps it for the next call to the leader, too.
-    pub(crate) fn read(&self, tenant: TenantId, key: &str, revision: u64, tell: bool) {
+    pub(crate) fn record(&self, tenant: TenantId, key: &str, revision: u64, report: bool) {
         let mut reads = self.reads();
         reads.order += 1;
-        let used = Used {
+        let used = AccessTime {
             revision,
             order: reads.order,
         };
-        reads.note(tenant, key, used);
-        if tell {
-            reads.keep(tenant, key, used);
+        reads.insert(tenant, key, used);
+        if report {
+            reads.queue_report(tenant, key, used);
         }
     }
 
     /// When the record was read last; none when that is not known.
-    pub(crate) fn last_read(&self, tenant: TenantId, key: &str) -> Option<Used> {
+    pub(crate) fn last_read(&self, tenant: TenantId, key: &str) -> Option<AccessTime> {
         let reads = self.reads();
-        let halves = reads.tenants.get(&tenant)?;
-        halves.newer.keys.get(key).or_else(|| halves.older.keys.get(key)).copied()
+        let generations = reads.tenants.get(&tenant)?;
+        generations.newer.keys.get(key).or_else(|| generations.older.keys.get(key)).copied()
     }
 
     /// Whether the leader is to be told anything.
-    pub(crate) fn has_untold(&self) -> bool {
-        self.reads().untold_bytes > 0
+    pub(crate) fn has_unreported(&self) -> bool {
+        self.reads().unreported_bytes > 0
     }
 
     /// What the leader is to be told, oldest first, once.
-    pub(crate) fn untold(&self) -> Vec<Read> {
-        let untold = {
+    pub(crate) fn take_unreported(&self) -> Vec<ReadEvent> {
+        let unreported = {
             let mut reads = self.reads();
-            reads.untold_bytes = 0;
-            std::mem::take(&mut reads.untold)
+            reads.unreported_bytes = 0;
+            std::mem::take(&mut reads.unreported)
         };
-        let each = |(tenant, half): (TenantId, Half)| half.keys.into_iter().map(move |(key, used)| (used, tenant, key));
-        let mut untold: Vec<_> = untold.into_iter().flat_map(each).collect();
-        untold.sort_unstable_by_key(|(used, ..)| used.order);
-        let read = |(used, tenant, key): (Used, TenantId, Box<str>)| Read {
+        let flatten = |(tenant, set): (TenantId, ReadSet)| set.keys.into_iter().map(move |(key, used)| (used, tenant, key));
+        let mut unreported: Vec<_> = unreported.into_iter().flat_map(flatten).collect();
+        unreported.sort_unstable_by_key(|(used, ..)| used.order);
+        let read = |(used, tenant, key): (AccessTime, TenantId, Box<str>)| ReadEvent {
             tenant,
             key: key.into(),
             revision: used.revision,
         };
-        untold.into_iter().map(read).collect()
+        unreported.into_iter().map(read).collect()
     }
 
     #[cfg(test)]
     fn bytes(&self) -> (usize, usize) {
         let reads = self.reads();
-        (reads.bytes, reads.untold_bytes)
+        (reads.bytes, reads.unreported_bytes)
     }
 }
 
 impl Reads {
-    fn note(&mut self, tenant: TenantId, key: &str, used: Used) {
-        let halves = self.tenants.entry(tenant).or_default();
-        if halves.newer.bytes >= TENANT_BYTES / 2 {
-            let newer = std::mem::take(&mut halves.newer);
-            self.bytes -= std::mem::replace(&mut halves.older, newer).bytes;
+    fn insert(&mut self, tenant: TenantId, key: &str, used: AccessTime) {
+        let generations = self.tenants.entry(tenant).or_default();
+        if generations.newer.bytes >= MAX_TENANT_BYTES / 2 {
+            let newer = std::mem::take(&mut generations.newer);
+            self.bytes -= std::mem::replace(&mut generations.older, newer).bytes;
         }
-        self.bytes += halves.newer.note(key, used);
-        while self.bytes > MEMBER_BYTES && self.shrink() {}
+        self.bytes += generations.newer.insert(key, used);
+        while self.bytes > MAX_TOTAL_BYTES && self.shrink() {}
     }
 
     /// Forgets the older half of the tenant that has most.
@@ -156,25 +156,25 @@ impl Reads {
         let largest = self
             .tenants
             .iter()
-            .max_by_key(|(_, halves)| halves.newer.bytes + halves.older.bytes);
+            .max_by_key(|(_, generations)| generations.newer.bytes + generations.older.bytes);
         let Some(largest) = largest.map(|(tenant, _)| *tenant) else {
             return false;
         };
-        let Some(halves) = self.tenants.get_mut(&largest) else {
+        let Some(generations) = self.tenants.get_mut(&largest) else {
             return false;
         };
-        let newer = std::mem::take(&mut halves.newer);
-        self.bytes -= std::mem::replace(&mut halves.older, newer).bytes;
-        if halves.older.bytes == 0 {
+        let newer = std::mem::take(&mut generations.newer);
+        self.bytes -= std::mem::replace(&mut generations.older, newer).bytes;
+        if generations.older.bytes == 0 {
             self.tenants.remove(&largest);
         }
         true
     }
 
-    fn keep(&mut self, tenant: TenantId, key: &str, used: Used) {
-        let half = self.untold.entry(tenant).or_default();
-        if half.bytes < UNTOLD_TENANT_BYTES && self.untold_bytes < UNTOLD_BYTES || half.keys.contains_key(key) {
-            self.untold_bytes += half.note(key, used);
+    fn queue_report(&mut self, tenant: TenantId, key: &str, used: AccessTime) {
+        let set = self.unreported.entry(tenant).or_default();
+        if set.bytes < MAX_TENANT_REPORT_BYTES && self.unreported_bytes < MAX_REPORT_BYTES || set.keys.contains_key(key) {
+            self.unreported_bytes += set.insert(key, used);
         }
     }
 }

@@ -5,23 +5,24 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _};
 
-use super::carry_out::Changes;
+use super::runner::ChangeRunner;
 
 /// Until openraft stops: whenever this member leads, two configurations hold and no change of its own is under way, goes on to the
 /// second of them.
-pub(crate) async fn finish_changes(changes: Arc<Changes>) {
+pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     let core = &changes.core;
     let mut metrics = core.raft.metrics();
     loop {
         let half_done = {
-            let now = metrics.borrow_and_update();
-            now.membership_config.get_joint_config().len() > 1 && now.membership_config.log_id() == now.committed_membership_config.log_id()
+            let current = metrics.borrow_and_update();
+            current.membership_config.get_joint_config().len() > 1
+                && current.membership_config.log_id() == current.committed_membership_config.log_id()
         };
-        if half_done && core.leadership.borrow().own && changes.is_idle() {
+        if half_done && core.leadership.borrow().is_leader && changes.is_idle() {
             tracing::info!("finishing the change of members that another leader has begun");
             // A change of nothing: openraft leaves the first configuration.
-            let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-            if let Err(error) = core.raft.change_membership(nothing, false).await {
+            let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
+            if let Err(error) = core.raft.change_membership(no_op, false).await {
                 tracing::info!(%error, "the change of members could not be finished; trying again");
             }
         }

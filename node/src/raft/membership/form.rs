@@ -14,7 +14,7 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
     let id = core.settings.id;
     let listed: BTreeMap<u64, Member> = members.iter().map(|member| (member.id, member.into())).collect();
     if !listed.contains_key(&id) || members.iter().any(|member| !member.voter) {
-        return Err(InitializeError::NotAmongThem { id });
+        return Err(InitializeError::InvalidMembers { id });
     }
     if let Some(listed) = listed.get(&id).filter(|member| member.peer != core.settings.peer_advertise) {
         tracing::warn!(
@@ -35,7 +35,7 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
                 members: formed.iter().map(|member| format!("{:x}", member.id)).collect(),
             })
         }
-        Err(RaftError::APIError(RaftInitializeError::NotInMembers(_))) => Err(InitializeError::NotAmongThem { id }),
+        Err(RaftError::APIError(RaftInitializeError::NotInMembers(_))) => Err(InitializeError::InvalidMembers { id }),
         Err(RaftError::Fatal(fatal)) => Err(InitializeError::Failed(fatal.to_string())),
     }
 }

@@ -6,108 +6,111 @@ use std::sync::{Arc, OnceLock};
 use kvfleet_api::{admin::MemberAddress, token::JoinClaims};
 use tokio::time::Instant;
 
-use super::carry_out::Changes;
+use super::runner::ChangeRunner;
 use crate::{
     raft::{
-        engine::encoding::{Admission, Change, JoinAnswer, JoinRequest},
+        engine::encoding::{JoinCredential, JoinRequest, JoinResponse, MemberChange},
         error::{MembershipError, MembershipRefusal},
         leadership::status::GroupStatus,
-        write::{inflow::Cost, propose::Writes},
+        write::{forward_budget::ForwardCost, propose::WriteRouter},
     },
     state::{Command, Response},
 };
 
 /// Says what a join token says, or why it lets no member in.
-pub type Gatekeeper = Box<dyn Fn(&str) -> Result<JoinClaims, String> + Send + Sync>;
+pub type JoinTokenVerifier = Box<dyn Fn(&str) -> Result<JoinClaims, String> + Send + Sync>;
 
 /// Lets members in.
-pub(crate) struct Joins {
-    writes: Arc<Writes>,
-    changes: Arc<Changes>,
-    gatekeeper: OnceLock<Gatekeeper>,
+pub(crate) struct JoinHandler {
+    writes: Arc<WriteRouter>,
+    changes: Arc<ChangeRunner>,
+    verifier: OnceLock<JoinTokenVerifier>,
 }
 
-impl Joins {
-    pub(crate) fn new(writes: Arc<Writes>, changes: Arc<Changes>) -> Self {
-        Joins {
+impl JoinHandler {
+    pub(crate) fn new(writes: Arc<WriteRouter>, changes: Arc<ChangeRunner>) -> Self {
+        JoinHandler {
             writes,
             changes,
-            gatekeeper: OnceLock::new(),
+            verifier: OnceLock::new(),
         }
     }
 
-    pub(crate) fn admit_by(&self, gatekeeper: Gatekeeper) {
+    pub(crate) fn set_verifier(&self, verifier: JoinTokenVerifier) {
         // The first one stays: there is one set of keys.
-        let _ = self.gatekeeper.set(gatekeeper);
+        let _ = self.verifier.set(verifier);
     }
 
     /// Takes a new member in. May be asked for again and again.
-    pub(crate) async fn join(&self, request: JoinRequest, deadline: Instant) -> JoinAnswer {
-        let JoinRequest { by, itself } = request;
-        match by {
-            Admission::Replaces(replaces) => self.take_into_place(replaces, itself, deadline).await,
-            Admission::Token(token) => self.let_in(&token, itself, deadline).await,
+    pub(crate) async fn join(&self, request: JoinRequest, deadline: Instant) -> JoinResponse {
+        let JoinRequest {
+            credential,
+            member: joiner,
+        } = request;
+        match credential {
+            JoinCredential::Replaces(replaces) => self.replace(replaces, joiner, deadline).await,
+            JoinCredential::Token(token) => self.join_with_token(&token, joiner, deadline).await,
         }
     }
 
     /// The log decides which member the token lets in, before any is let in: so it works once, whichever member leads and whichever has left since. The
     /// member that it is for may show it again, after a crash on its way.
-    async fn let_in(&self, token: &str, itself: MemberAddress, deadline: Instant) -> JoinAnswer {
-        let Some(gatekeeper) = self.gatekeeper.get() else {
-            return JoinAnswer::Elsewhere;
+    async fn join_with_token(&self, token: &str, joiner: MemberAddress, deadline: Instant) -> JoinResponse {
+        let Some(verifier) = self.verifier.get() else {
+            return JoinResponse::NoLeader;
         };
-        let JoinClaims { jti: token, exp, .. } = match gatekeeper(token) {
+        let JoinClaims { jti: token, exp, .. } = match verifier(token) {
             Ok(claims) => claims,
-            Err(reason) => return JoinAnswer::Never(reason),
+            Err(reason) => return JoinResponse::Rejected(reason),
         };
-        let id = itself.id;
+        let id = joiner.id;
         let spend = Command::SpendToken {
             token,
             member: id,
             expires_at_ms: exp.saturating_mul(1_000),
         };
-        match self.writes.propose(spend, Cost::default(), deadline).await {
+        match self.writes.propose(spend, ForwardCost::default(), deadline).await {
             Ok(Response::TokenSpent { member }) if member == id => {}
             Ok(Response::TokenSpent { member }) => {
-                return JoinAnswer::Never(format!(
+                return JoinResponse::Rejected(format!(
                     "the join token has been used, by member {member}, and this is member {id}; make another with `kvnode join-token`"
                 ));
             }
-            Ok(_) | Err(_) => return JoinAnswer::Elsewhere,
+            Ok(_) | Err(_) => return JoinResponse::NoLeader,
         }
-        match self.changes.change_members(Change::AddLearner(itself), deadline).await {
+        match self.changes.change_members(MemberChange::AddLearner(joiner), deadline).await {
             Ok(()) => {}
             Err(MembershipError::Refused {
                 refusal: MembershipRefusal::IdTaken | MembershipRefusal::AddressTaken | MembershipRefusal::NotBlank,
                 detail,
-            }) => return JoinAnswer::Never(detail),
-            Err(error) => return answer_of(error),
+            }) => return JoinResponse::Rejected(detail),
+            Err(error) => return to_response(error),
         }
-        match self.changes.change_members(Change::Promote { id }, deadline).await {
-            Ok(()) => JoinAnswer::Done,
-            Err(error) => answer_of(error),
+        match self.changes.change_members(MemberChange::Promote { id }, deadline).await {
+            Ok(()) => JoinResponse::Done,
+            Err(error) => to_response(error),
         }
     }
 
-    async fn take_into_place(&self, replaces: u64, itself: MemberAddress, deadline: Instant) -> JoinAnswer {
+    async fn replace(&self, replaces: u64, joiner: MemberAddress, deadline: Instant) -> JoinResponse {
         // A newcomer that was lost in its turn while it caught up: its name and address would stand in the way permanently.
-        let left_over = |member: &MemberAddress| !member.voter && member.id != itself.id && member.name == itself.name;
-        for MemberAddress { id, .. } in self.members().into_iter().filter(left_over) {
-            if let Err(error) = self.changes.change_members(Change::Remove { id }, deadline).await {
-                return answer_of(error);
+        let is_stale = |member: &MemberAddress| !member.voter && member.id != joiner.id && member.name == joiner.name;
+        for MemberAddress { id, .. } in self.members().into_iter().filter(is_stale) {
+            if let Err(error) = self.changes.change_members(MemberChange::Remove { id }, deadline).await {
+                return to_response(error);
             }
         }
-        let change = Change::Replace {
+        let change = MemberChange::Replace {
             old: replaces,
-            new: itself,
+            new: joiner,
         };
         let has_left = || !self.members().iter().any(|member| member.id == replaces);
         match self.changes.change_members(change, deadline).await {
-            Ok(()) => JoinAnswer::Done,
+            Ok(()) => JoinResponse::Done,
             Err(MembershipError::Refused { refusal, .. }) if refusal == MembershipRefusal::NoSuchMember && has_left() => {
-                JoinAnswer::NoPlace
+                JoinResponse::NothingToReplace
             }
-            Err(error) => answer_of(error),
+            Err(error) => to_response(error),
         }
     }
 
@@ -116,10 +119,10 @@ impl Joins {
     }
 }
 
-fn answer_of(error: MembershipError) -> JoinAnswer {
+fn to_response(error: MembershipError) -> JoinResponse {
     match error {
-        MembershipError::Refused { detail, .. } => JoinAnswer::Refused(detail),
-        MembershipError::StillRunning(progress) => JoinAnswer::Refused(progress),
-        MembershipError::NoLeader | MembershipError::Draining | MembershipError::Failed(_) => JoinAnswer::Elsewhere,
+        MembershipError::Refused { detail, .. } => JoinResponse::RetryLater(detail),
+        MembershipError::StillRunning(progress) => JoinResponse::RetryLater(progress),
+        MembershipError::NoLeader | MembershipError::Draining | MembershipError::Failed(_) => JoinResponse::NoLeader,
     }
 }

@@ -21,20 +21,20 @@ use crate::{
 ///
 /// # Errors
 /// When the log cannot be written.
-pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, itself: &MemberAddress, term: u64) -> io::Result<()> {
+pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, member: &MemberAddress, term: u64) -> io::Result<()> {
     let log = LogStore::new(wal.clone());
     // After a crash behind a snapshot the state is ahead of the log, and an entry below it would never be applied.
     if let Some(applied) = applied.filter(|applied| wal.last().is_none_or(|last| last.index < applied.index)) {
-        log.written(|wal, done| wal.purge_through(applied, done)).await?;
+        log.write_durably(|wal, done| wal.purge_through(applied, done)).await?;
     }
     let Some(last) = wal.last().filter(|last| last.term < term) else {
         return Ok(());
     };
-    let members = BTreeMap::from([(itself.id, Member::from(itself))]);
-    let alone = Membership::new(vec![BTreeSet::from([itself.id])], members).map_err(io::Error::other)?;
+    let members = BTreeMap::from([(member.id, Member::from(member))]);
+    let membership = Membership::new(vec![BTreeSet::from([member.id])], members).map_err(io::Error::other)?;
     let vote = Vote {
         term,
-        voted_for: Some(itself.id),
+        voted_for: Some(member.id),
         committed: false,
     };
     let entry = Entry {
@@ -43,9 +43,9 @@ pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, itself: &Memb
             leader: 0,
             index: last.index + 1,
         },
-        payload: encode_payload(&Payload::Membership(alone)),
+        payload: encode_payload(&Payload::Membership(membership)),
     };
     // The vote first: no entry may be of a term above it.
-    log.written(|wal, done| wal.save_vote(vote, done)).await?;
-    log.written(|wal, done| wal.append(vec![entry], done)).await
+    log.write_durably(|wal, done| wal.save_vote(vote, done)).await?;
+    log.write_durably(|wal, done| wal.append(vec![entry], done)).await
 }

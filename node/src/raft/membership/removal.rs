@@ -9,44 +9,44 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::time::Instant;
 
 use crate::{
-    peer::{Lane, Method},
+    peer::{Lane, RpcMethod},
     raft::{
         core::Core,
-        engine::encoding::{Body, KnownMembership, MembershipCall},
+        engine::encoding::{CommittedMembership, MembershipRequest, RpcBody},
         leadership::status::{GroupStatus, StatusWatch},
     },
 };
 
 /// Between two rounds of asking, and how long one answer may take.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What this member knows to be committed, for another that asks.
-pub(crate) fn tell_membership(core: &Core) -> KnownMembership {
+pub(crate) fn committed_membership(core: &Core) -> CommittedMembership {
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = &metrics.committed_membership_config;
-    KnownMembership {
-        at: *committed.log_id(),
+    CommittedMembership {
+        log_id: *committed.log_id(),
         membership: committed.membership().clone(),
     }
 }
 
 /// While no leader is heard, asks the others whether this member still belongs to them.
-pub(crate) async fn learn_of_removal(core: Arc<Core>, status: Arc<StatusWatch>) {
+pub(crate) async fn detect_removal(core: Arc<Core>, status: Arc<StatusWatch>) {
     loop {
-        tokio::time::sleep(PAUSE).await;
-        if !is_forgotten(&core) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        if !has_lost_leader(&core) {
             continue;
         }
-        for peer in core.others() {
-            let call = MembershipCall::Ask.encode();
-            let answer = core
+        for peer in core.peers() {
+            let request = MembershipRequest::Get.encode();
+            let response = core
                 .transport
-                .call(&peer, Lane::Calls, Method::Membership, call, Instant::now() + PAUSE);
-            let Ok(Ok(known)) = answer.await.map(KnownMembership::decode) else {
+                .call(&peer, Lane::Calls, RpcMethod::Membership, request, Instant::now() + POLL_INTERVAL);
+            let Ok(Ok(committed)) = response.await.map(CommittedMembership::decode) else {
                 continue;
             };
-            if has_left(&core, &known) {
+            if is_removed_by(&core, &committed) {
                 tracing::warn!(
                     told_by = format_args!("{:x}", peer.id),
                     "this member was removed from its group; its data is of no use to it any more"
@@ -60,7 +60,7 @@ pub(crate) async fn learn_of_removal(core: Arc<Core>, status: Arc<StatusWatch>) 
     }
 }
 
-fn is_forgotten(core: &Core) -> bool {
+fn has_lost_leader(core: &Core) -> bool {
     let status = GroupStatus::of(core);
     status.state == MemberState::Member
         && status.role != Some(Role::Primary)
@@ -69,8 +69,10 @@ fn is_forgotten(core: &Core) -> bool {
 
 /// A committed membership without this member, not older than the last one known here, in which it may still be: a blank member has no
 /// others to ask, so it cannot be one from before this member came; and a member that has left never comes back.
-fn has_left(core: &Core, known: &KnownMembership) -> bool {
+fn is_removed_by(core: &Core, committed: &CommittedMembership) -> bool {
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();
-    known.at.is_some() && known.at >= *metrics.membership_config.log_id() && known.membership.get_node(&core.settings.id).is_none()
+    committed.log_id.is_some()
+        && committed.log_id >= *metrics.membership_config.log_id()
+        && committed.membership.get_node(&core.settings.id).is_none()
 }

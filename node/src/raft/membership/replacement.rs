@@ -10,97 +10,97 @@ use tokio::time::Instant;
 
 use crate::raft::core::Core;
 use crate::raft::engine::{
-    encoding::{Barrier, ReadAnswer, ReleaseAnswer, ReleaseRequest},
+    encoding::{Barrier, ReadIndex, ReleaseRequest, ReleaseResponse},
     types::{LogId, Types, members},
 };
 use crate::raft::read::linearizable::read_index;
 
 /// With fewer voters a lost copy cannot be spared.
-const LEAST_VOTERS: usize = 3;
+const MIN_VOTERS: usize = 3;
 
 /// Answers a member's question. `asker` is the id that the asker has now.
-pub(crate) async fn release(core: &Core, asker: u64, request: ReleaseRequest) -> ReleaseAnswer {
+pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -> ReleaseResponse {
     let leadership = *core.leadership.borrow();
-    if !leadership.own {
+    if !leadership.is_leader {
         let leader = leadership.leader.filter(|leader| *leader != core.settings.id);
-        return ReleaseAnswer::Elsewhere(leader.and_then(|leader| core.address_of(leader)));
+        return ReleaseResponse::NotLeader(leader.and_then(|leader| core.address_of(leader)));
     }
     // A leader that was replaced without noticing must not let any member put data aside.
     let deadline = Instant::now() + core.settings.grace();
     let read = tokio::time::timeout_at(deadline, read_index(core, Barrier::Quorum)).await;
-    if !matches!(read, Ok(ReadAnswer::At { .. })) {
-        return ReleaseAnswer::Elsewhere(None);
+    if !matches!(read, Ok(ReadIndex::At { .. })) {
+        return ReleaseResponse::NotLeader(None);
     }
-    let ReleaseRequest { old, name, only_ask } = request;
+    let ReleaseRequest { old, name, check_only } = request;
     let mut metrics = core.raft.metrics();
     let (old, committed) = {
-        let now = metrics.borrow_and_update();
-        if !is_settled(&now) {
-            return ReleaseAnswer::Refused("the group's members are being changed at the moment".to_owned());
+        let current = metrics.borrow_and_update();
+        if !is_settled(&current) {
+            return ReleaseResponse::Refused("the group's members are being changed at the moment".to_owned());
         }
-        let members = members(now.membership_config.membership());
+        let members = members(current.membership_config.membership());
         let is_member = |id: u64| members.iter().any(|member| member.id == id);
         let found = match old {
             Some(old) if is_member(old) => Some(old),
-            Some(_) => return ReleaseAnswer::Left,
-            None if is_member(asker) => return ReleaseAnswer::Member,
+            Some(_) => return ReleaseResponse::NotMember,
+            None if is_member(sender) => return ReleaseResponse::StillMember,
             // A newcomer that was lost while it caught up has the same name, and no place.
             None => {
-                let namesakes = members.iter().filter(|member| member.name == name);
-                namesakes.max_by_key(|member| member.voter).map(|member| member.id)
+                let same_name = members.iter().filter(|member| member.name == name);
+                same_name.max_by_key(|member| member.voter).map(|member| member.id)
             }
         };
         match found {
-            None => return ReleaseAnswer::Left,
-            Some(_) if only_ask => return ReleaseAnswer::Member,
+            None => return ReleaseResponse::NotMember,
+            Some(_) if check_only => return ReleaseResponse::StillMember,
             Some(old) if old == core.settings.id => {
-                return ReleaseAnswer::Refused(format!("the member named {name} leads the group: it is alive"));
+                return ReleaseResponse::Refused(format!("the member named {name} leads the group: it is alive"));
             }
             Some(old) if !members.iter().any(|member| member.id == old && member.voter) => {
-                return ReleaseAnswer::Refused(format!("the member named {name} does not vote (yet); remove it instead"));
+                return ReleaseResponse::Refused(format!("the member named {name} does not vote (yet); remove it instead"));
             }
-            Some(old) => (old, now.cluster_committed),
+            Some(old) => (old, current.cluster_committed),
         }
     };
     // A member that takes part is heard within the time of an election, also by a leader that is new.
     tokio::time::sleep(core.settings.election_timeout).await;
     let deadline = Instant::now() + core.settings.grace();
     loop {
-        let problem = spares(core, &metrics.borrow_and_update(), old, committed);
+        let problem = release_blocker(core, &metrics.borrow_and_update(), old, committed);
         match problem {
-            None => return ReleaseAnswer::Granted { replaces: old },
-            Some(problem) if Instant::now() >= deadline => return ReleaseAnswer::Refused(problem),
+            None => return ReleaseResponse::Granted { replaces: old },
+            Some(problem) if Instant::now() >= deadline => return ReleaseResponse::Refused(problem),
             Some(_) => {}
         }
         let next = deadline.min(Instant::now() + core.settings.heartbeat_interval);
         if let Ok(Err(_)) = tokio::time::timeout_at(next, metrics.changed()).await {
-            return ReleaseAnswer::Elsewhere(None);
+            return ReleaseResponse::NotLeader(None);
         }
     }
 }
 
 /// Why the group cannot do without `old`; none if it can.
-fn spares(core: &Core, now: &RaftMetrics<Types>, old: u64, committed: Option<LogId>) -> Option<String> {
-    let (Some(matched), Some(heard)) = (&now.replication, &now.heartbeat) else {
+fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committed: Option<LogId>) -> Option<String> {
+    let (Some(matched), Some(acked)) = (&current.replication, &current.heartbeat) else {
         return Some("the member that was asked does not lead any more".to_owned());
     };
-    if !is_settled(now) {
+    if !is_settled(current) {
         return Some("the group's members are being changed at the moment".to_owned());
     }
-    let voters: Vec<u64> = now.membership_config.voter_ids().collect();
-    if voters.len() < LEAST_VOTERS {
+    let voters: Vec<u64> = current.membership_config.voter_ids().collect();
+    if voters.len() < MIN_VOTERS {
         return Some(format!(
-            "the group has {} voters: with fewer than {LEAST_VOTERS} no copy can be spared; restore this member's data",
+            "the group has {} voters: with fewer than {MIN_VOTERS} no copy can be spared; restore this member's data",
             voters.len()
         ));
     }
-    let fresh = core.settings.recent_ack();
-    let age = |id: &u64| heard.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
-    if age(&old).is_some_and(|age| age <= fresh) {
+    let max_age = core.settings.recent_ack();
+    let age = |id: &u64| acked.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
+    if age(&old).is_some_and(|age| age <= max_age) {
         return Some(format!("member {old:x} takes part: stop it before it is replaced"));
     }
     voters.iter().filter(|id| **id != old && **id != core.settings.id).find_map(|id| {
-        if age(id).is_none_or(|age| age > fresh) {
+        if age(id).is_none_or(|age| age > max_age) {
             return Some(format!("member {id:x} is not heard: the group cannot spare another copy"));
         }
         let behind = matched.get(id).and_then(Option::as_ref).map(|matched| matched.index) < committed.map(|id| id.index);
@@ -109,7 +109,7 @@ fn spares(core: &Core, now: &RaftMetrics<Types>, old: u64, committed: Option<Log
 }
 
 /// Whether the last change of the members is over.
-fn is_settled(now: &RaftMetrics<Types>) -> bool {
-    let membership = &now.membership_config;
-    membership.membership().get_joint_config().len() == 1 && membership.log_id().as_ref() <= now.cluster_committed.as_ref()
+fn is_settled(current: &RaftMetrics<Types>) -> bool {
+    let membership = &current.membership_config;
+    membership.membership().get_joint_config().len() == 1 && membership.log_id().as_ref() <= current.cluster_committed.as_ref()
 }

@@ -2,27 +2,27 @@
 
 use std::time::SystemTime;
 
-use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberAddress, MemberStanding, MembershipChange, Role};
+use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberAddress, MemberInfo, MembershipChange, Role};
 
 use super::{
-    carry_out::{Changes, Stage},
     check,
-    standing::standing,
+    progress::group_progress,
+    runner::{ChangeRunner, Stage},
 };
 use crate::raft::core::Core;
-use crate::raft::engine::encoding::Change;
+use crate::raft::engine::encoding::MemberChange;
 use crate::raft::leadership::status::GroupStatus;
 
-pub(crate) fn standings(core: &Core) -> Vec<MemberStanding> {
+pub(crate) fn member_statuses(core: &Core) -> Vec<MemberInfo> {
     let status = GroupStatus::of(core);
-    let seen = standing(core);
+    let group = group_progress(core);
     let leader = status.leader.map(|leader| leader.id);
-    let heard = |id| seen.as_ref()?.others.get(&id)?.heard;
+    let last_ack = |id| group.as_ref()?.peers.get(&id)?.last_ack;
     let skew = |id| match leader == Some(id) {
         true => Some(status.clock_skew_ms),
         false => core.transport.clock().skew_of(id),
     };
-    let standing_of = |member: MemberAddress| MemberStanding {
+    let status_of = |member: MemberAddress| MemberInfo {
         role: if leader == Some(member.id) {
             Role::Primary
         } else if member.voter {
@@ -30,40 +30,40 @@ pub(crate) fn standings(core: &Core) -> Vec<MemberStanding> {
         } else {
             Role::Learner
         },
-        lag: seen.as_ref().map(|seen| seen.lag(member.id)),
-        lag_bytes: seen.as_ref().map(|seen| seen.behind(member.id).bytes),
-        caught_up: seen.as_ref().is_some_and(|seen| check::caught_up(seen, member.id).is_ok()),
-        heard_ms: heard(member.id).map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
-        clock_skew_ms: seen.as_ref().and_then(|_| skew(member.id)),
+        lag: group.as_ref().map(|group| group.lag(member.id)),
+        lag_bytes: group.as_ref().map(|group| group.backlog(member.id).bytes),
+        caught_up: group.as_ref().is_some_and(|group| check::check_caught_up(group, member.id).is_ok()),
+        heard_ms: last_ack(member.id).map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+        clock_skew_ms: group.as_ref().and_then(|_| skew(member.id)),
         id: member.id,
         name: member.name,
         peer: member.peer,
         voter: member.voter,
     };
-    status.members.into_iter().map(standing_of).collect()
+    status.members.into_iter().map(status_of).collect()
 }
 
-pub(crate) fn running_change(changes: &Changes) -> Option<MembershipChange> {
+pub(crate) fn running_change(changes: &ChangeRunner) -> Option<MembershipChange> {
     let running = changes.running().clone()?;
     let (kind, id, replaces) = match &running.change {
-        Change::AddLearner(member) => (ChangeKind::AddLearner, member.id, None),
-        Change::Promote { id } => (ChangeKind::Promote, *id, None),
-        Change::Remove { id } => (ChangeKind::Remove, *id, None),
-        Change::Replace { old, new } => (ChangeKind::Replace, new.id, Some(*old)),
+        MemberChange::AddLearner(member) => (ChangeKind::AddLearner, member.id, None),
+        MemberChange::Promote { id } => (ChangeKind::Promote, *id, None),
+        MemberChange::Remove { id } => (ChangeKind::Remove, *id, None),
+        MemberChange::Replace { old, new } => (ChangeKind::Replace, new.id, Some(*old)),
     };
-    let (stage, behind) = match *running.stage.borrow() {
+    let (stage, backlog) = match *running.stage.borrow() {
         Stage::Adding => (ChangeStage::Adding, None),
-        Stage::CatchingUp { behind } => (ChangeStage::CatchingUp, Some(behind)),
+        Stage::CatchingUp { backlog } => (ChangeStage::CatchingUp, Some(backlog)),
         Stage::Committing => (ChangeStage::Committing, None),
     };
-    let since = running.since.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since = running.started_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Some(MembershipChange {
         kind,
         id,
         replaces,
         since_ms: u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
         stage,
-        entries_behind: behind.map(|behind| behind.entries),
-        bytes_behind: behind.map(|behind| behind.bytes),
+        entries_behind: backlog.map(|backlog| backlog.entries),
+        bytes_behind: backlog.map(|backlog| backlog.bytes),
     })
 }

@@ -8,31 +8,31 @@ use std::sync::Arc;
 
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{linearizable::own_read, point::ReadPoint};
+use super::{linearizable::internal_read, point::ReadPoint};
 use crate::{
     raft::{
         core::Core,
         error::{ProposeError, ReadError},
-        write::{inflow::Cost, propose::Writes},
+        write::{forward_budget::ForwardCost, propose::WriteRouter},
     },
-    state::{Bound, Command},
+    state::{Command, WorkLimit},
 };
 
 /// A sweep of no rows only advances the replicated time, and members of every release apply it.
 const ADVANCE_TIME: Command = Command::Sweep {
-    limit: Bound { rows: 0, bytes: 0 },
+    limit: WorkLimit { rows: 0, bytes: 0 },
 };
 
 /// Writes the shard's time to the log on behalf of reads.
 pub(crate) struct TimeRecorder {
     core: Arc<Core>,
-    writes: Arc<Writes>,
+    writes: Arc<WriteRouter>,
     /// One entry at a time: it serves all reads that were waiting when it was proposed.
     proposing: Mutex<()>,
 }
 
 impl TimeRecorder {
-    pub(crate) fn new(core: Arc<Core>, writes: Arc<Writes>) -> Self {
+    pub(crate) fn new(core: Arc<Core>, writes: Arc<WriteRouter>) -> Self {
         let proposing = Mutex::new(());
         TimeRecorder { core, writes, proposing }
     }
@@ -41,21 +41,21 @@ impl TimeRecorder {
     pub(crate) async fn record(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, ReadError> {
         let ReadPoint { view, now_ms, .. } = point;
         drop(view);
-        let turn = tokio::time::timeout_at(deadline, self.proposing.lock()).await;
-        let _turn = turn.map_err(|_| ReadError::Deadline)?;
+        let guard = tokio::time::timeout_at(deadline, self.proposing.lock()).await;
+        let _guard = guard.map_err(|_| ReadError::Deadline)?;
         let mut view = self.core.views.latest();
-        if view.stamp_ms() < now_ms {
-            match self.writes.propose(ADVANCE_TIME, Cost::default(), deadline).await {
+        if view.clock_ms() < now_ms {
+            match self.writes.propose(ADVANCE_TIME, ForwardCost::default(), deadline).await {
                 Ok(_) => {}
                 Err(ProposeError::Draining) => return Err(ReadError::Draining),
                 Err(ProposeError::Failed(reason)) => return Err(ReadError::Failed(reason)),
                 Err(ProposeError::Deadline { .. }) => return Err(ReadError::Deadline),
                 Err(_) => return Err(ReadError::NoLeader),
             }
-            view = own_read(&self.core, deadline).await?.view;
+            view = internal_read(&self.core, deadline).await?.view;
         }
         Ok(ReadPoint {
-            now_ms: view.stamp_ms(),
+            now_ms: view.clock_ms(),
             view,
             age: None,
         })

@@ -25,13 +25,13 @@ use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::Wat
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::time::Instant;
 
-use crate::raft::engine::{encoding::Told, types::Types};
+use crate::raft::engine::{encoding::CommitInfo, types::Types};
 
 /// How many commit indexes that are not applied yet are remembered. The last one then stands for all that come after it.
-const AHEAD: usize = 64;
+const MAX_PENDING: usize = 64;
 
 /// The last tick that was heard from one follower; 0 before the first.
-pub(crate) type Heard = Arc<AtomicU64>;
+pub(crate) type LastTick = Arc<AtomicU64>;
 
 /// What one member knows of its own age.
 pub(crate) struct Freshness {
@@ -39,15 +39,15 @@ pub(crate) struct Freshness {
     /// Where its ticks begin, at random: a tick of an earlier life of this member is not taken for one of this life.
     base: u64,
     metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,
-    known: Mutex<Known>,
+    coverage: Mutex<Coverage>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Coverage {
     /// What is applied was complete at this moment.
     complete: Option<Instant>,
     /// Commit indexes that were not applied when they were last looked at, and as of when each covers everything; both rise.
-    ahead: VecDeque<(u64, Instant)>,
+    pending: VecDeque<(u64, Instant)>,
 }
 
 impl Freshness {
@@ -59,12 +59,12 @@ impl Freshness {
             origin: Instant::now(),
             base: u64::from_be_bytes(base),
             metrics: OnceLock::new(),
-            known: Mutex::default(),
+            coverage: Mutex::default(),
         }
     }
 
     /// From now on this member knows when it leads.
-    pub(crate) fn follow(&self, metrics: WatchReceiverOf<Types, RaftMetrics<Types>>) {
+    pub(crate) fn set_metrics(&self, metrics: WatchReceiverOf<Types, RaftMetrics<Types>>) {
         // Called once, when the group starts.
         let _ = self.metrics.set(metrics);
     }
@@ -75,13 +75,13 @@ impl Freshness {
     }
 
     /// What this member, if it leads, tells a follower that it heard this tick from.
-    pub(crate) fn tell(&self, heard: &AtomicU64) -> Option<Told> {
-        let tick = heard.load(Ordering::Acquire);
+    pub(crate) fn commit_info(&self, last_tick: &AtomicU64) -> Option<CommitInfo> {
+        let tick = last_tick.load(Ordering::Acquire);
         if tick == 0 {
             return None;
         }
-        let (index, age) = self.led()?;
-        Some(Told {
+        let (index, age) = self.leader_commit()?;
+        Some(CommitInfo {
             tick,
             index,
             age_us: u32::try_from(age.as_micros()).ok()?,
@@ -89,33 +89,33 @@ impl Freshness {
     }
 
     /// Takes in what the leader told.
-    pub(crate) fn hear(&self, told: Told) {
+    pub(crate) fn record(&self, commit: CommitInfo) {
         let now = Instant::now();
-        let since = Duration::from_micros(self.tick().wrapping_sub(told.tick));
-        let age = since.saturating_add(Duration::from_micros(told.age_us.into()));
+        let since = Duration::from_micros(self.tick().wrapping_sub(commit.tick));
+        let age = since.saturating_add(Duration::from_micros(commit.age_us.into()));
         // Older than this life: the tick is of another one, or the news is of no use.
         if since <= now.saturating_duration_since(self.origin)
-            && let Some(moment) = now.checked_sub(age)
+            && let Some(as_of) = now.checked_sub(age)
         {
-            self.known().note(told.index, moment);
+            self.coverage().insert(commit.index, as_of);
         }
     }
 
     /// How old at most the state is that has applied this index; none while that is not known.
     pub(crate) fn age(&self, applied: Option<u64>) -> Option<Duration> {
-        let led = self.led();
+        let commit = self.leader_commit();
         let now = Instant::now();
-        let mut known = self.known();
-        if let Some((index, age)) = led
-            && let Some(moment) = now.checked_sub(age)
+        let mut coverage = self.coverage();
+        if let Some((index, age)) = commit
+            && let Some(as_of) = now.checked_sub(age)
         {
-            known.note(index, moment);
+            coverage.insert(index, as_of);
         }
-        known.complete_at(applied?).map(|moment| now.saturating_duration_since(moment))
+        coverage.complete_at(applied?).map(|as_of| now.saturating_duration_since(as_of))
     }
 
     /// On the leader: its commit index, and how long ago it certainly led.
-    fn led(&self) -> Option<(u64, Duration)> {
+    fn leader_commit(&self) -> Option<(u64, Duration)> {
         let metrics = self.metrics.get()?.borrow_watched();
         let committed = metrics.cluster_committed?;
         if metrics.state != ServerState::Leader || committed.leader_id.term != metrics.current_term {
@@ -129,29 +129,29 @@ impl Freshness {
         Some((committed.index, metrics.last_quorum_acked?.elapsed()))
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn coverage(&self) -> MutexGuard<'_, Coverage> {
+        self.coverage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Known {
-    fn note(&mut self, index: u64, moment: Instant) {
-        if self.complete.is_some_and(|complete| moment <= complete) {
+impl Coverage {
+    fn insert(&mut self, index: u64, as_of: Instant) {
+        if self.complete.is_some_and(|complete| as_of <= complete) {
             return;
         }
-        let full = self.ahead.len() >= AHEAD;
-        match self.ahead.back_mut() {
-            Some((last, at)) if index == *last => *at = moment.max(*at),
+        let full = self.pending.len() >= MAX_PENDING;
+        match self.pending.back_mut() {
+            Some((last, at)) if index == *last => *at = as_of.max(*at),
             // Appends of two lanes may overtake each other: what says less than is known is left out.
-            Some((last, at)) if index < *last || moment <= *at => {}
-            Some(back) if full => *back = (index, moment),
-            _ => self.ahead.push_back((index, moment)),
+            Some((last, at)) if index < *last || as_of <= *at => {}
+            Some(back) if full => *back = (index, as_of),
+            _ => self.pending.push_back((index, as_of)),
         }
     }
 
     fn complete_at(&mut self, applied: u64) -> Option<Instant> {
-        while let Some((_, moment)) = self.ahead.pop_front_if(|(index, _)| *index <= applied) {
-            self.complete = Some(moment);
+        while let Some((_, as_of)) = self.pending.pop_front_if(|(index, _)| *index <= applied) {
+            self.complete = Some(as_of);
         }
         self.complete
     }

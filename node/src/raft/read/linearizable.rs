@@ -28,50 +28,50 @@ use tokio::{
 
 use super::point::{ReadPoint, check_reads};
 use crate::{
-    limits::rate::{Over, Short},
-    peer::{Lane, Method},
+    limits::rate::{PartialGrant, RateExceeded},
+    peer::{Lane, RpcMethod},
     raft::{
         core::{
             Core,
-            charge::{charge, take_over},
-            leader::{until, wait_for_change},
+            leader::{wait_for_change, wait_until},
+            rate_limit::{charge, sync_rate_limit},
         },
-        engine::encoding::{Barrier, Body, ReadAnswer, ReadCall, ReadsAnswer, Refused, Spent},
+        engine::encoding::{Barrier, ReadIndex, ReadIndexRequest, ReadIndexResponse, RpcBody, TenantUsage, Throttled},
         error::ReadError,
     },
     state::TenantId,
 };
 
 /// How many reads share a question: it bounds how long the question is. The others share the next one.
-const READERS: usize = 4_096;
+const MAX_BATCH_READS: usize = 4_096;
 
 /// A read that waits for the leader's word.
-struct Asked {
+struct PendingRead {
     /// Whom it counts for; none when it is a part of a request that has been counted.
     payer: Option<TenantId>,
-    answer: oneshot::Sender<Result<ReadAnswer, Over>>,
+    reply: oneshot::Sender<Result<ReadIndex, RateExceeded>>,
 }
 
 /// Reads that wait for the leader's word.
-pub(crate) struct Queues {
+pub(crate) struct ReadQueues {
     core: Arc<Core>,
-    quorum: mpsc::UnboundedSender<Asked>,
-    lease: mpsc::UnboundedSender<Asked>,
+    quorum: mpsc::UnboundedSender<PendingRead>,
+    lease: mpsc::UnboundedSender<PendingRead>,
 }
 
-impl Queues {
+impl ReadQueues {
     /// Two queues, so that no read that trusts the lease waits for a round; `spawn` says where the tasks run that ask for all that wait in
     /// one. They end with the queues, or with the group.
     pub(crate) fn new(core: &Arc<Core>, spawn: impl Fn(BoxFuture<'static, ()>) -> JoinHandle<()>) -> Self {
-        let asked_for = |barrier| {
-            let (queue, waiting) = mpsc::unbounded_channel();
-            core.own([spawn(ask_for_reads(Arc::clone(core), barrier, waiting).boxed())]);
+        let start_queue = |barrier| {
+            let (queue, pending) = mpsc::unbounded_channel();
+            core.track_tasks([spawn(run_batches(Arc::clone(core), barrier, pending).boxed())]);
             queue
         };
-        Queues {
+        ReadQueues {
             core: Arc::clone(core),
-            quorum: asked_for(Barrier::Quorum),
-            lease: asked_for(Barrier::Lease),
+            quorum: start_queue(Barrier::Quorum),
+            lease: start_queue(Barrier::Lease),
         }
     }
 
@@ -82,44 +82,44 @@ impl Queues {
         };
         // What is asked again counts once.
         let counted = AtomicBool::new(false);
-        let ask = || async {
-            let (asked, answer) = oneshot::channel();
+        let get_index = || async {
+            let (sender, result) = oneshot::channel();
             let payer = payer.filter(|_| !counted.swap(true, Relaxed));
             // The queue ends with the group, and then the answer does not come.
-            let _ = queue.send(Asked { payer, answer: asked });
-            match tokio::time::timeout_at(deadline, answer).await {
-                Ok(Ok(answer)) => answer,
-                Ok(Err(_)) | Err(_) => Ok(ReadAnswer::Again),
+            let _ = queue.send(PendingRead { payer, reply: sender });
+            match tokio::time::timeout_at(deadline, result).await {
+                Ok(Ok(result)) => result,
+                Ok(Err(_)) | Err(_) => Ok(ReadIndex::Retry),
             }
         };
-        read_point(&self.core, ask, deadline).await
+        read_point(&self.core, get_index, deadline).await
     }
 }
 
 /// For the group's own tasks: not in a queue with tenants' reads.
-pub(crate) async fn own_read(core: &Core, deadline: Instant) -> Result<ReadPoint, ReadError> {
-    let ask = || async { Ok(ask_leader(core, Barrier::Quorum, &[]).await.answer) };
-    read_point(core, ask, deadline).await
+pub(crate) async fn internal_read(core: &Core, deadline: Instant) -> Result<ReadPoint, ReadError> {
+    let get_index = || async { Ok(fetch_read_index(core, Barrier::Quorum, &[]).await.result) };
+    read_point(core, get_index, deadline).await
 }
 
-async fn read_point<F>(core: &Core, ask: impl Fn() -> F, deadline: Instant) -> Result<ReadPoint, ReadError>
+async fn read_point<F>(core: &Core, get_index: impl Fn() -> F, deadline: Instant) -> Result<ReadPoint, ReadError>
 where
-    F: Future<Output = Result<ReadAnswer, Over>>,
+    F: Future<Output = Result<ReadIndex, RateExceeded>>,
 {
     let mut leadership = core.leadership.subscribe();
     loop {
         check_reads(core)?;
-        let known = *leadership.borrow_and_update();
-        let answer = match known.leader {
-            Some(leader) if known.own || leader != core.settings.id => ask().await,
-            Some(_) | None => Ok(ReadAnswer::Again),
+        let current = *leadership.borrow_and_update();
+        let result = match current.leader {
+            Some(leader) if current.is_leader || leader != core.settings.id => get_index().await,
+            Some(_) | None => Ok(ReadIndex::Retry),
         };
-        let answer = answer.map_err(ReadError::RateLimited)?;
-        if let ReadAnswer::At { index, stamp_ms } = answer {
+        let result = result.map_err(ReadError::RateLimited)?;
+        if let ReadIndex::At { index, stamp_ms } = result {
             return match tokio::time::timeout_at(deadline, core.views.wait_applied(index)).await {
                 Ok(Ok(view)) => Ok(ReadPoint {
                     // Not before what is in the view: after a restart the log may know a later stamp than the leader did.
-                    now_ms: stamp_ms.max(view.stamp_ms()),
+                    now_ms: stamp_ms.max(view.clock_ms()),
                     view,
                     age: None,
                 }),
@@ -136,124 +136,132 @@ where
 /// On the leader: the stamp first, then the round that shows that this member still led after the stamp. Every member that grants the
 /// round has heard the stamp with it, so no later leader stamps below it. (By the lease no member has heard it: a record that is absent
 /// for having expired may be there again for a moment after the leader has been replaced.)
-pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadAnswer {
-    let stamp_ms = core.transport.clock().stamp();
-    let oldest = match barrier {
+pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
+    let stamp_ms = core.transport.clock().timestamp();
+    let max_age = match barrier {
         Barrier::Quorum => Duration::ZERO,
         Barrier::Lease => core.settings.lease() / 2,
     };
-    let option = LinearizerOption::new(Some(oldest), core.silence.allows_heartbeats());
+    let option = LinearizerOption::new(Some(max_age), core.silence.allows_heartbeats());
     match core.raft.get_read_log_id(option).await {
-        Ok((read, _)) => ReadAnswer::At {
+        Ok((read, _)) => ReadIndex::At {
             index: read.index(),
             stamp_ms,
         },
-        Err(_) => ReadAnswer::Again,
+        Err(_) => ReadIndex::Retry,
     }
 }
 
 /// Asks the leader for all reads that wait, again and again.
-async fn ask_for_reads(core: Arc<Core>, barrier: Barrier, mut waiting: mpsc::UnboundedReceiver<Asked>) {
-    while let Some(first) = waiting.recv().await {
+async fn run_batches(core: Arc<Core>, barrier: Barrier, mut pending: mpsc::UnboundedReceiver<PendingRead>) {
+    while let Some(first) = pending.recv().await {
         let mut readers = vec![first];
         // Behind every request that is ready now, so that its question goes with this one: the leader's threads answer sooner than the readers'
         // can ask, and small rounds cost as much as large ones.
         tokio::task::yield_now().await;
-        while readers.len() < READERS
-            && let Ok(next) = waiting.try_recv()
+        while readers.len() < MAX_BATCH_READS
+            && let Ok(next) = pending.try_recv()
         {
             readers.push(next);
         }
-        let ReadsAnswer { answer, over } = ask_leader(&core, barrier, &readers).await;
-        let mut over = taken_over(&core, over);
-        for Asked { payer, answer: reader } in readers {
-            let refused = payer.and_then(|payer| over.get_mut(&payer)).and_then(Left::one);
+        let ReadIndexResponse { result, throttled } = fetch_read_index(&core, barrier, &readers).await;
+        let mut throttled = allowances(&core, throttled);
+        for PendingRead { payer, reply: reader } in readers {
+            let refused = payer.and_then(|payer| throttled.get_mut(&payer)).and_then(Allowance::take_one);
             // A reader whose deadline has passed is gone.
-            let _ = reader.send(refused.map_or(Ok(answer), Err));
+            let _ = reader.send(refused.map_or(Ok(result), Err));
         }
     }
 }
 
 /// What a tenant's reads may still have of an answer.
-struct Left {
-    served: u64,
-    over: Over,
+struct Allowance {
+    allowed: u64,
+    over: RateExceeded,
 }
 
-impl Left {
+impl Allowance {
     /// Takes one; a refusal when there is none left.
-    fn one(&mut self) -> Option<Over> {
-        let refused = self.served == 0;
-        self.served = self.served.saturating_sub(1);
+    fn take_one(&mut self) -> Option<RateExceeded> {
+        let refused = self.allowed == 0;
+        self.allowed = self.allowed.saturating_sub(1);
         refused.then_some(self.over)
     }
 }
 
-fn taken_over(core: &Core, refused: Vec<Refused>) -> BTreeMap<TenantId, Left> {
-    let each = refused.into_iter().map(|Refused { tenant, served, wait_us }| {
-        let wait = Duration::from_micros(wait_us);
+fn allowances(core: &Core, throttled: Vec<Throttled>) -> BTreeMap<TenantId, Allowance> {
+    let entries = throttled.into_iter().map(|Throttled { tenant, allowed, wait_us }| {
+        let retry_after = Duration::from_micros(wait_us);
         (
             TenantId(tenant),
-            Left {
-                served,
-                over: Over { wait },
+            Allowance {
+                allowed,
+                over: RateExceeded { retry_after },
             },
         )
     });
-    each.inspect(|(tenant, left)| take_over(core, *tenant, left.over)).collect()
+    entries
+        .inspect(|(tenant, allowance)| sync_rate_limit(core, *tenant, allowance.over))
+        .collect()
 }
 
 /// What the readers count for, each tenant once, with what was kept of it since the last call.
-fn spent(core: &Core, readers: &[Asked]) -> Vec<Spent> {
+fn tenant_usage(core: &Core, readers: &[PendingRead]) -> Vec<TenantUsage> {
     let mut payers: Vec<TenantId> = readers.iter().filter_map(|reader| reader.payer).collect();
     payers.sort_unstable();
     let of_tenant = |reads: &[TenantId]| {
         let tenant = *reads.first()?;
-        Some(Spent {
+        Some(TenantUsage {
             tenant: tenant.0,
             requests: reads.len() as u64,
-            bytes: core.rates.kept(tenant),
+            bytes: core.rates.take_deferred(tenant),
         })
     };
     payers.chunk_by(|one, other| one == other).filter_map(of_tenant).collect()
 }
 
 /// On the leader: the tenants that may not have all reads that another member asks for.
-pub(crate) fn over_rate(core: &Core, spent: &[Spent]) -> Vec<Refused> {
-    let refused = |&Spent { tenant, requests, bytes }: &Spent| {
-        let Short { served, over } = charge(core, TenantId(tenant), requests, bytes).err()?;
-        let wait_us = u64::try_from(over.wait.as_micros()).unwrap_or(u64::MAX).max(1);
-        Some(Refused { tenant, served, wait_us })
+pub(crate) fn charge_reads(core: &Core, usage: &[TenantUsage]) -> Vec<Throttled> {
+    let throttle = |&TenantUsage { tenant, requests, bytes }: &TenantUsage| {
+        let PartialGrant {
+            granted: allowed,
+            exceeded,
+        } = charge(core, TenantId(tenant), requests, bytes).err()?;
+        let wait_us = u64::try_from(exceeded.retry_after.as_micros()).unwrap_or(u64::MAX).max(1);
+        Some(Throttled { tenant, allowed, wait_us })
     };
-    spent.iter().filter_map(refused).collect()
+    usage.iter().filter_map(throttle).collect()
 }
 
-async fn ask_leader(core: &Core, barrier: Barrier, readers: &[Asked]) -> ReadsAnswer {
-    let only = |answer| ReadsAnswer { answer, over: Vec::new() };
-    let known = *core.leadership.borrow();
+async fn fetch_read_index(core: &Core, barrier: Barrier, readers: &[PendingRead]) -> ReadIndexResponse {
+    let unthrottled = |response| ReadIndexResponse {
+        result: response,
+        throttled: Vec::new(),
+    };
+    let current = *core.leadership.borrow();
     let mut leadership = core.leadership.subscribe();
-    if known.own {
+    if current.is_leader {
         return tokio::select! {
             biased;
-            answer = read_index(core, barrier) => only(answer),
-            () = until(&mut leadership, |now| *now != known) => only(ReadAnswer::Again),
+            response = read_index(core, barrier) => unthrottled(response),
+            () = wait_until(&mut leadership, |latest| *latest != current) => unthrottled(ReadIndex::Retry),
         };
     }
-    let Some(peer) = known.leader.and_then(|leader| core.address_of(leader)) else {
-        return only(ReadAnswer::Again);
+    let Some(peer) = current.leader.and_then(|leader| core.address_of(leader)) else {
+        return unthrottled(ReadIndex::Retry);
     };
-    let patience = core.settings.grace();
-    let call = ReadCall {
-        patience_ms: u32::try_from(patience.as_millis()).unwrap_or(u32::MAX),
+    let timeout = core.settings.grace();
+    let request = ReadIndexRequest {
+        timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
         barrier: barrier.into(),
-        spent: spent(core, readers),
+        usage: tenant_usage(core, readers),
     };
-    let answer = tokio::select! {
+    let response = tokio::select! {
         biased;
-        answer = core.transport.call(&peer, Lane::Calls, Method::ReadIndex, call.encode(), Instant::now() + patience) => answer.ok(),
-        () = until(&mut leadership, |now| now.leader != Some(peer.id)) => None,
+        response = core.transport.call(&peer, Lane::Calls, RpcMethod::ReadIndex, request.encode(), Instant::now() + timeout) => response.ok(),
+        () = wait_until(&mut leadership, |latest| latest.leader != Some(peer.id)) => None,
     };
-    answer
-        .and_then(|body| ReadsAnswer::decode(body).ok())
-        .unwrap_or_else(|| only(ReadAnswer::Again))
+    response
+        .and_then(|body| ReadIndexResponse::decode(body).ok())
+        .unwrap_or_else(|| unthrottled(ReadIndex::Retry))
 }

@@ -15,7 +15,7 @@ pub(crate) fn local_read(core: &Core, freshness: &Freshness) -> Result<ReadPoint
         return Err(ReadError::NotReady);
     }
     let view = core.views.latest();
-    let now_ms = core.transport.clock().local(view.stamp_ms());
+    let now_ms = core.transport.clock().local_now(view.clock_ms());
     let age = freshness.age(view.applied().map(|applied| applied.index));
     if age.is_none() {
         return Err(ReadError::NotReady);

@@ -8,42 +8,46 @@ use std::{
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc;
 
-use super::transfers::Transfers;
+use super::transfers::SnapshotTransfers;
 use crate::{
-    peer::{Reply, Request},
+    peer::{PeerRequest, Responder},
     raft::{
         core::Core,
         engine::{
-            encoding::{Body, SnapshotAnswer, SnapshotCall, SnapshotStep},
-            snapshot::{Contents, Snapshot, meta},
+            encoding::{RpcBody, SnapshotRequest, SnapshotResponse, SnapshotStep},
+            snapshot::{Snapshot, SnapshotContents, meta},
             types::{self, Vote},
         },
     },
     runtime,
     state::{
         Level,
-        snapshot::{Intake, Received, SnapshotError},
+        snapshot::{ReceivedSnapshot, SnapshotError, SnapshotReceiver},
     },
     storage::StoreError,
 };
 
 /// A sender that is silent for this long has gone, and what has come of it goes too.
-const IDLE_LIMIT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Transfer {
     sender: u64,
-    transfer: u64,
+    transfer_id: u64,
     /// The next part.
-    number: u32,
-    intake: Intake,
+    sequence: u32,
+    importer: SnapshotReceiver,
 }
 
 /// Takes the parts of snapshots, until the group has stopped.
-pub(crate) async fn receive(core: Weak<Core>, transfers: Weak<Transfers>, mut parts: mpsc::UnboundedReceiver<(Request, Reply)>) {
+pub(crate) async fn receive(
+    core: Weak<Core>,
+    transfers: Weak<SnapshotTransfers>,
+    mut requests: mpsc::UnboundedReceiver<(PeerRequest, Responder)>,
+) {
     let mut current: Option<Transfer> = None;
     loop {
         let next = if current.is_some() {
-            match tokio::time::timeout(IDLE_LIMIT, parts.recv()).await {
+            match tokio::time::timeout(IDLE_TIMEOUT, requests.recv()).await {
                 Ok(next) => next,
                 Err(_) => {
                     tracing::warn!("a snapshot was not sent to its end");
@@ -52,65 +56,73 @@ pub(crate) async fn receive(core: Weak<Core>, transfers: Weak<Transfers>, mut pa
                 }
             }
         } else {
-            parts.recv().await
+            requests.recv().await
         };
         let Some((request, reply)) = next else { return };
         let (Some(core), Some(transfers)) = (core.upgrade(), transfers.upgrade()) else {
             return;
         };
-        let answer = match SnapshotCall::decode(request.body) {
-            Ok(call) => take(&core, &transfers, &mut current, request.sender, call).await,
-            Err(error) => SnapshotAnswer::Refused(format!("a part of a snapshot cannot be read: {error}")),
+        let response = match SnapshotRequest::decode(request.body) {
+            Ok(step_request) => handle_step(&core, &transfers, &mut current, request.sender, step_request).await,
+            Err(error) => SnapshotResponse::Refused(format!("a part of a snapshot cannot be read: {error}")),
         };
-        if let Some(error) = core.faults.too_new() {
+        if let Some(error) = core.faults.level_error() {
             // Neither the log nor a snapshot can bring this program up to date.
             core.fail(error.to_string());
         }
-        if let SnapshotAnswer::Refused(reason) = &answer {
+        if let SnapshotResponse::Refused(reason) = &response {
             tracing::warn!(sender = format_args!("{:x}", request.sender), reason, "a snapshot is refused");
             current = None;
         }
-        reply.send(answer.encode());
+        reply.send(response.encode());
     }
 }
 
-async fn take(core: &Core, transfers: &Arc<Transfers>, current: &mut Option<Transfer>, sender: u64, call: SnapshotCall) -> SnapshotAnswer {
-    let SnapshotCall {
+async fn handle_step(
+    core: &Core,
+    transfers: &Arc<SnapshotTransfers>,
+    current: &mut Option<Transfer>,
+    sender: u64,
+    step_request: SnapshotRequest,
+) -> SnapshotResponse {
+    let SnapshotRequest {
         vote,
-        transfer,
-        number,
+        transfer_id,
+        sequence,
         step,
-    } = call;
-    let own = core.raft.metrics().borrow_watched().vote;
-    if own.leader_id.term > vote.leader_id.term {
-        return SnapshotAnswer::HigherVote(own);
+    } = step_request;
+    let own_vote = core.raft.metrics().borrow_watched().vote;
+    if own_vote.leader_id.term > vote.leader_id.term {
+        return SnapshotResponse::HigherVote(own_vote);
     }
-    core.leader_was_heard();
-    let known = current.take().filter(|known| known.sender == sender && known.transfer == transfer);
-    let taken = match (known, step) {
-        (None, SnapshotStep::Frame(frame)) if number == 0 => begin(transfers, frame).await,
-        (Some(known), SnapshotStep::Frame(frame)) if known.number == number => go_on(known.intake, frame).await,
-        (Some(known), SnapshotStep::Install) if known.number == number => {
-            let installed = install(core, transfers, vote, known.intake).await;
-            return installed.map_or_else(SnapshotAnswer::Refused, SnapshotAnswer::Installed);
+    core.record_leader_contact();
+    let active = current
+        .take()
+        .filter(|active| active.sender == sender && active.transfer_id == transfer_id);
+    let result = match (active, step) {
+        (None, SnapshotStep::Frame(frame)) if sequence == 0 => begin(transfers, frame).await,
+        (Some(active), SnapshotStep::Frame(frame)) if active.sequence == sequence => write_frame(active.importer, frame).await,
+        (Some(active), SnapshotStep::Install) if active.sequence == sequence => {
+            let installed = install(core, transfers, vote, active.importer).await;
+            return installed.map_or_else(SnapshotResponse::Refused, SnapshotResponse::Installed);
         }
-        _ => Err(format!("part {number} of a snapshot whose beginning is not here")),
+        _ => Err(format!("part {sequence} of a snapshot whose beginning is not here")),
     };
-    match taken {
-        Ok(intake) => {
+    match result {
+        Ok(importer) => {
             *current = Some(Transfer {
                 sender,
-                transfer,
-                number: number + 1,
-                intake,
+                transfer_id,
+                sequence: sequence + 1,
+                importer,
             });
-            SnapshotAnswer::Taken
+            SnapshotResponse::Accepted
         }
-        Err(reason) => SnapshotAnswer::Refused(reason),
+        Err(reason) => SnapshotResponse::Refused(reason),
     }
 }
 
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static) -> Result<T, String> {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static) -> Result<T, String> {
     match runtime::blocking(work).await {
         Ok(done) => done.map_err(|error| describe(&error)),
         Err(error) => Err(error.to_string()),
@@ -129,53 +141,53 @@ fn describe(error: &dyn std::error::Error) -> String {
     text
 }
 
-async fn begin(transfers: &Arc<Transfers>, frame: bytes::Bytes) -> Result<Intake, String> {
+async fn begin(transfers: &Arc<SnapshotTransfers>, frame: bytes::Bytes) -> Result<SnapshotReceiver, String> {
     let transfers = Arc::clone(transfers);
-    off_thread(move || {
-        let Transfers { place, faults, .. } = &*transfers;
-        let discard = Arc::clone(&place.discard);
-        let intake = Intake::begin(&frame, transfers.origin, faults.known, || (place.create)(), discard);
-        if let Err(SnapshotError::Store(StoreError::NewerLevel { found, .. })) = &intake {
-            faults.found_level(Level(*found));
+    run_blocking(move || {
+        let SnapshotTransfers { staging, faults, .. } = &*transfers;
+        let discard = Arc::clone(&staging.discard);
+        let importer = SnapshotReceiver::begin(&frame, transfers.origin, faults.max_level, || (staging.create)(), discard);
+        if let Err(SnapshotError::Store(StoreError::NewerLevel { found, .. })) = &importer {
+            faults.record_level(Level(*found));
         }
-        let intake = intake?;
-        tracing::info!(applied = ?intake.heading().applied, "receiving a snapshot");
-        Ok(intake)
+        let importer = importer?;
+        tracing::info!(applied = ?importer.header().applied, "receiving a snapshot");
+        Ok(importer)
     })
     .await
 }
 
-async fn go_on(mut intake: Intake, frame: bytes::Bytes) -> Result<Intake, String> {
-    off_thread(move || {
-        intake.take(&frame)?;
-        Ok(intake)
+async fn write_frame(mut importer: SnapshotReceiver, frame: bytes::Bytes) -> Result<SnapshotReceiver, String> {
+    run_blocking(move || {
+        importer.push_frame(&frame)?;
+        Ok(importer)
     })
     .await
 }
 
-async fn install(core: &Core, transfers: &Transfers, vote: Vote, intake: Intake) -> Result<Vote, String> {
-    let bytes = intake.bytes();
-    let received = off_thread(move || intake.finish()).await?;
-    let applied = received.heading.applied;
+async fn install(core: &Core, transfers: &SnapshotTransfers, vote: Vote, importer: SnapshotReceiver) -> Result<Vote, String> {
+    let bytes = importer.bytes();
+    let received = run_blocking(move || importer.finish()).await?;
+    let applied = received.header.applied;
     check(core, vote, &received)?;
-    let meta = meta(applied, received.heading.membership.clone()).map_err(|error| error.to_string())?;
+    let meta = meta(applied, received.header.membership.clone()).map_err(|error| error.to_string())?;
     let snapshot = Snapshot {
         meta,
-        snapshot: Contents::Received(received),
+        snapshot: SnapshotContents::Received(received),
     };
     match core.raft.install_full_snapshot(vote, snapshot).await {
-        Ok(answer) => {
+        Ok(response) => {
             transfers.received.fetch_add(1, Ordering::Relaxed);
             tracing::info!(?applied, bytes, "a snapshot has been received");
-            Ok(answer.vote)
+            Ok(response.vote)
         }
         Err(fatal) => Err(fatal.to_string()),
     }
 }
 
 /// openraft takes these for granted, and panics otherwise.
-fn check(core: &Core, vote: Vote, received: &Received) -> Result<(), String> {
-    let applied = received.heading.applied;
+fn check(core: &Core, vote: Vote, received: &ReceivedSnapshot) -> Result<(), String> {
+    let applied = received.header.applied;
     if applied.term > vote.leader_id.term {
         return Err(format!(
             "the snapshot ends with an entry of term {}, and its sender leads term {}",

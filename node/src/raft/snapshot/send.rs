@@ -4,26 +4,26 @@ use std::{collections::VecDeque, sync::atomic::Ordering, time::Duration};
 
 use tokio::time::Instant;
 
-use super::transfers::{Receiver, Sending, Transfers};
+use super::transfers::{Sending, SnapshotTarget, SnapshotTransfers};
 use crate::{
-    peer::{CallError, Lane, Method, PeerAddress, Pending, Transport},
+    peer::{CallError, Lane, PeerAddress, PendingResponse, RpcMethod, Transport},
     raft::engine::{
-        encoding::{Body, SnapshotAnswer, SnapshotCall, SnapshotStep, Unreadable},
-        snapshot::{Contents, Snapshot},
+        encoding::{RpcBody, SnapshotRequest, SnapshotResponse, SnapshotStep, WireError},
+        snapshot::{Snapshot, SnapshotContents},
         types::Vote,
     },
     runtime,
-    state::snapshot::{Frames, SnapshotError},
+    state::snapshot::{SnapshotError, SnapshotStream},
 };
 
 /// Frames that are on their way: what a transfer holds in memory here.
-const WINDOW: usize = 4;
+const MAX_IN_FLIGHT: usize = 4;
 /// A receiver that writes no frame for this long is given up.
-const FRAME_LIMIT: Duration = Duration::from_secs(30);
+const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last step flushes and installs everything.
-const INSTALL_LIMIT: Duration = Duration::from_secs(300);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// A transfer keeps replaced rows from being freed, so it has a limit.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(3600);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Why a snapshot did not arrive.
 #[derive(Debug, thiserror::Error)]
@@ -37,65 +37,65 @@ pub(crate) enum SendError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("the answer cannot be read: {0}")]
-    Answer(#[from] Unreadable),
+    Decode(#[from] WireError),
     #[error("member {target:x} refused the snapshot: {reason}")]
     Refused { target: u64, reason: String },
     #[error("the member is shutting down")]
-    Closing,
+    ShuttingDown,
     #[error("a snapshot that was received cannot be sent on")]
-    NotOurs,
+    NotLocal,
 }
 
-impl Transfers {
+impl SnapshotTransfers {
     /// Sends a snapshot and has it installed; answers the receiver's vote, which may be higher than ours. Dropped, it stops.
     pub(crate) async fn send(&self, transport: &Transport, peer: &PeerAddress, vote: Vote, snapshot: Snapshot) -> Result<Vote, SendError> {
-        let Ok(_turn) = self.turn.try_acquire() else {
+        let Ok(_permit) = self.permit.try_acquire() else {
             return Err(SendError::Busy);
         };
         if self.is_backing_off(peer.id) {
             return Err(SendError::BackingOff { target: peer.id });
         }
-        let Contents::View(view) = snapshot.snapshot else {
-            return Err(SendError::NotOurs);
+        let SnapshotContents::View(view) = snapshot.snapshot else {
+            return Err(SendError::NotLocal);
         };
         let applied = view.applied();
         tracing::info!(member = format_args!("{:x}", peer.id), ?applied, "sending a snapshot");
-        let began = Instant::now();
+        let started = Instant::now();
         let log_hold = LogHold {
             transfers: self,
-            receiver: Receiver {
+            receiver: SnapshotTarget {
                 member: peer.id,
                 needs_from: applied.map_or(0, |applied| applied.index + 1),
             },
         };
         log_hold.set(None);
-        let frames = Frames::new(view, self.origin)?;
+        let frames = SnapshotStream::new(view, self.origin)?;
         let mut transfer = Transfer {
             transport,
             peer,
             vote,
-            transfer: self.next.fetch_add(1, Ordering::Relaxed),
-            number: 0,
-            flying: VecDeque::new(),
+            id: self.next_id.fetch_add(1, Ordering::Relaxed),
+            sequence: 0,
+            in_flight: VecDeque::new(),
             bytes: 0,
         };
-        let sent = tokio::time::timeout(TRANSFER_LIMIT, transfer.run(frames)).await;
-        let sent = sent.unwrap_or_else(|_| Err(late(peer)));
+        let sent = tokio::time::timeout(TRANSFER_TIMEOUT, transfer.run(frames)).await;
+        let sent = sent.unwrap_or_else(|_| Err(timeout_error(peer)));
         match &sent {
             Ok(_) => {
-                log_hold.has_sent();
+                log_hold.complete();
                 self.end_back_off(peer.id);
                 self.sent.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(
                     member = format_args!("{:x}", peer.id),
                     ?applied,
                     bytes = transfer.bytes,
-                    took = ?began.elapsed(),
+                    took = ?started.elapsed(),
                     "a snapshot has been sent"
                 );
             }
             Err(SendError::Read(SnapshotError::Store(error))) if error.is_damage() => {
-                self.faults.found_damage(format!("a snapshot cannot be made: {error}"));
+                self.faults.record_damage(format!("a snapshot cannot be made: {error}"));
             }
             Err(error) => {
                 self.back_off(peer.id);
@@ -108,8 +108,8 @@ impl Transfers {
 
 /// The log is kept for the member that is sent a snapshot. Dropped before all was sent, it is not.
 struct LogHold<'s> {
-    transfers: &'s Transfers,
-    receiver: Receiver,
+    transfers: &'s SnapshotTransfers,
+    receiver: SnapshotTarget,
 }
 
 impl LogHold<'_> {
@@ -118,7 +118,7 @@ impl LogHold<'_> {
         self.transfers.set_sending(Some(Sending { to, sent }));
     }
 
-    fn has_sent(self) {
+    fn complete(self) {
         self.set(Some(Instant::now()));
         std::mem::forget(self);
     }
@@ -130,71 +130,73 @@ impl Drop for LogHold<'_> {
     }
 }
 
-fn late(peer: &PeerAddress) -> SendError {
-    SendError::Call(CallError::Late { target: peer.id })
+fn timeout_error(peer: &PeerAddress) -> SendError {
+    SendError::Call(CallError::TimedOut { target: peer.id })
 }
 
 struct Transfer<'s> {
     transport: &'s Transport,
     peer: &'s PeerAddress,
     vote: Vote,
-    transfer: u64,
-    number: u32,
-    flying: VecDeque<Pending>,
+    id: u64,
+    sequence: u32,
+    in_flight: VecDeque<PendingResponse>,
     bytes: u64,
 }
 
 impl Transfer<'_> {
-    async fn run(&mut self, mut frames: Frames) -> Result<Vote, SendError> {
+    async fn run(&mut self, mut frames: SnapshotStream) -> Result<Vote, SendError> {
         loop {
             let step = runtime::blocking(move || {
                 let next = frames.next();
                 (frames, next)
             });
-            let (rest, next) = step.await.map_err(|_| SendError::Closing)?;
-            frames = rest;
+            let (remaining, next) = step.await.map_err(|_| SendError::ShuttingDown)?;
+            frames = remaining;
             let Some(frame) = next else { break };
             let frame = frame?;
             self.bytes += frame.len() as u64;
-            self.begin(SnapshotStep::Frame(frame)).await?;
-            if self.flying.len() >= WINDOW
-                && let Some(vote) = self.landed(FRAME_LIMIT).await?
+            self.send_step(SnapshotStep::Frame(frame)).await?;
+            if self.in_flight.len() >= MAX_IN_FLIGHT
+                && let Some(vote) = self.next_response(FRAME_TIMEOUT).await?
             {
                 return Ok(vote);
             }
         }
-        self.begin(SnapshotStep::Install).await?;
+        self.send_step(SnapshotStep::Install).await?;
         loop {
-            let limit = if self.flying.len() > 1 { FRAME_LIMIT } else { INSTALL_LIMIT };
-            if let Some(vote) = self.landed(limit).await? {
+            let timeout = if self.in_flight.len() > 1 { FRAME_TIMEOUT } else { INSTALL_TIMEOUT };
+            if let Some(vote) = self.next_response(timeout).await? {
                 return Ok(vote);
             }
         }
     }
 
-    async fn begin(&mut self, step: SnapshotStep) -> Result<(), SendError> {
-        let call = SnapshotCall {
+    async fn send_step(&mut self, step: SnapshotStep) -> Result<(), SendError> {
+        let request = SnapshotRequest {
             vote: self.vote,
-            transfer: self.transfer,
-            number: self.number,
+            transfer_id: self.id,
+            sequence: self.sequence,
             step,
         };
-        self.number += 1;
-        let begin = self.transport.begin(self.peer, Lane::Snapshot, Method::Snapshot, call.encode());
-        let pending = tokio::time::timeout(FRAME_LIMIT, begin).await;
-        self.flying.push_back(pending.map_err(|_| late(self.peer))??);
+        self.sequence += 1;
+        let begin = self
+            .transport
+            .send(self.peer, Lane::Snapshot, RpcMethod::Snapshot, request.encode());
+        let pending = tokio::time::timeout(FRAME_TIMEOUT, begin).await;
+        self.in_flight.push_back(pending.map_err(|_| timeout_error(self.peer))??);
         Ok(())
     }
 
     /// The next answer; a vote when it is the last one.
-    async fn landed(&mut self, limit: Duration) -> Result<Option<Vote>, SendError> {
+    async fn next_response(&mut self, timeout: Duration) -> Result<Option<Vote>, SendError> {
         let target = self.peer.id;
-        let pending = self.flying.pop_front().ok_or_else(|| late(self.peer))?;
-        let answer = tokio::time::timeout(limit, pending).await;
-        match SnapshotAnswer::decode(answer.map_err(|_| late(self.peer))??)? {
-            SnapshotAnswer::Taken => Ok(None),
-            SnapshotAnswer::HigherVote(vote) | SnapshotAnswer::Installed(vote) => Ok(Some(vote)),
-            SnapshotAnswer::Refused(reason) => Err(SendError::Refused { target, reason }),
+        let pending = self.in_flight.pop_front().ok_or_else(|| timeout_error(self.peer))?;
+        let response = tokio::time::timeout(timeout, pending).await;
+        match SnapshotResponse::decode(response.map_err(|_| timeout_error(self.peer))??)? {
+            SnapshotResponse::Accepted => Ok(None),
+            SnapshotResponse::HigherVote(vote) | SnapshotResponse::Installed(vote) => Ok(Some(vote)),
+            SnapshotResponse::Refused(reason) => Err(SendError::Refused { target, reason }),
         }
     }
 }

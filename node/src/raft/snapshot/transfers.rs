@@ -15,16 +15,16 @@ use tokio::{sync::Semaphore, time::Instant};
 use crate::{
     raft::core::data_faults::DataFaults,
     state::{Machine, snapshot::Origin},
-    storage::{Incoming, Store, StoreError},
+    storage::{BulkLoader, Store, StoreError},
 };
 
 /// A member that did not take a snapshot is sent the next one after this long, doubled with each failure …
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
 /// … up to this.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// A member that is not known to have its snapshot within this time after all of it was sent is not waited for.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(600);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How far the log is cut, and what members were sent instead of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,22 +43,22 @@ pub struct SnapshotCounters {
     pub received: u64,
 }
 
-type Create = Arc<dyn Fn() -> Result<Box<dyn Incoming>, StoreError> + Send + Sync>;
+type Create = Arc<dyn Fn() -> Result<Box<dyn BulkLoader>, StoreError> + Send + Sync>;
 type Discard = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// Where a received state is put.
-pub(crate) struct Place {
+pub(crate) struct StagingArea {
     pub(super) create: Create,
     pub(super) discard: Discard,
 }
 
-impl Place {
+impl StagingArea {
     /// Beside the state of `machine`.
     pub(crate) fn of<S: Store>(machine: &Machine<S>) -> Self {
         let stores = machine.stores();
         let removing = stores.clone();
-        Place {
-            create: Arc::new(move || stores.as_ref().ok_or(StoreError::Alone)?.create_next()),
+        StagingArea {
+            create: Arc::new(move || stores.as_ref().ok_or(StoreError::NotReplaceable)?.create_next()),
             discard: Arc::new(move |set| {
                 if let Some(stores) = &removing {
                     stores.discard(set);
@@ -70,27 +70,27 @@ impl Place {
 
 /// A member that is being sent a snapshot, or was a moment ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Receiver {
+pub(crate) struct SnapshotTarget {
     pub(crate) member: u64,
     /// The first index after the snapshot.
     pub(crate) needs_from: u64,
 }
 
 pub(super) struct Sending {
-    pub(super) to: Receiver,
+    pub(super) to: SnapshotTarget,
     /// When all of the snapshot had been sent.
     pub(super) sent: Option<Instant>,
 }
 
 /// The snapshots of one member.
-pub(crate) struct Transfers {
+pub(crate) struct SnapshotTransfers {
     /// Whose state is sent.
     pub(crate) origin: Origin,
-    pub(super) place: Place,
+    pub(super) staging: StagingArea,
     pub(super) faults: Arc<DataFaults>,
     /// A transfer keeps old rows from being freed, so there is one at a time.
-    pub(super) turn: Semaphore,
-    pub(super) next: AtomicU64,
+    pub(super) permit: Semaphore,
+    pub(super) next_id: AtomicU64,
     sending: Mutex<Option<Sending>>,
     /// Members that did not take one, and until when they are left alone: a whole state is not sent again at once.
     backing_off: Mutex<HashMap<u64, (Instant, Duration)>>,
@@ -99,14 +99,14 @@ pub(crate) struct Transfers {
     made: AtomicU64,
 }
 
-impl Transfers {
-    pub(crate) fn new(origin: Origin, place: Place, faults: Arc<DataFaults>) -> Self {
-        Transfers {
+impl SnapshotTransfers {
+    pub(crate) fn new(origin: Origin, staging: StagingArea, faults: Arc<DataFaults>) -> Self {
+        SnapshotTransfers {
             origin,
-            place,
+            staging,
             faults,
-            turn: Semaphore::new(1),
-            next: AtomicU64::new(1),
+            permit: Semaphore::new(1),
+            next_id: AtomicU64::new(1),
             sending: Mutex::default(),
             backing_off: Mutex::default(),
             sent: AtomicU64::new(0),
@@ -124,16 +124,17 @@ impl Transfers {
     }
 
     /// The member that is being sent a snapshot, or was a moment ago.
-    pub(crate) fn receiver(&self) -> Option<Receiver> {
+    pub(crate) fn target(&self) -> Option<SnapshotTarget> {
         let sending = self.sending();
         let Sending { to, sent } = sending.as_ref()?;
-        let present = sent.is_none_or(|sent| sent.elapsed() < CATCH_UP_LIMIT);
+        let present = sent.is_none_or(|sent| sent.elapsed() < CATCH_UP_TIMEOUT);
         present.then_some(*to)
     }
 
     /// A member that was sent one has it.
-    pub(crate) fn has_caught_up(&self, member: u64) {
-        self.sending().take_if(|known| known.to.member == member && known.sent.is_some());
+    pub(crate) fn mark_caught_up(&self, member: u64) {
+        self.sending()
+            .take_if(|sending| sending.to.member == member && sending.sent.is_some());
     }
 
     fn backing_off(&self) -> MutexGuard<'_, HashMap<u64, (Instant, Duration)>> {
@@ -147,10 +148,10 @@ impl Transfers {
     /// The first time for a short while, then longer.
     pub(super) fn back_off(&self, member: u64) {
         let mut backing_off = self.backing_off();
-        let pause = backing_off
+        let delay = backing_off
             .get(&member)
-            .map_or(FIRST_PAUSE, |(_, pause)| LONGEST_PAUSE.min(2 * *pause));
-        backing_off.insert(member, (Instant::now() + pause, pause));
+            .map_or(MIN_BACKOFF, |(_, delay)| MAX_BACKOFF.min(2 * *delay));
+        backing_off.insert(member, (Instant::now() + delay, delay));
     }
 
     pub(super) fn end_back_off(&self, member: u64) {
@@ -160,13 +161,13 @@ impl Transfers {
     /// As if a snapshot were under way for as long as the permit lives: meanwhile none is really sent, whose end would be taken for this one's.
     #[cfg(test)]
     pub(crate) async fn pretend_to_send(&self, member: u64, needs_from: u64) -> tokio::sync::SemaphorePermit<'_> {
-        let turn = self.turn.acquire().await.expect("it is never closed");
-        let to = Receiver { member, needs_from };
+        let permit = self.permit.acquire().await.expect("it is never closed");
+        let to = SnapshotTarget { member, needs_from };
         self.set_sending(Some(Sending { to, sent: None }));
-        turn
+        permit
     }
 
-    pub(crate) fn was_made(&self) {
+    pub(crate) fn count_made(&self) {
         self.made.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -27,15 +27,15 @@ pub(crate) fn put_tenant(name: &str, generation: u64) -> Command {
 }
 
 pub(crate) fn put(key: &str, value: &str) -> Command {
-    put_for(key, value, Ttl::Default)
+    put_with_ttl(key, value, Ttl::Default)
 }
 
-pub(crate) fn put_for(key: &str, value: &str, ttl: Ttl) -> Command {
+pub(crate) fn put_with_ttl(key: &str, value: &str, ttl: Ttl) -> Command {
     put_if(key, value, ttl, Condition::None)
 }
 
 pub(crate) fn put_if(key: &str, value: &str, ttl: Ttl, condition: Condition) -> Command {
-    Command::one(
+    Command::single(
         TENANT,
         Operation::Put(Put {
             key: key.to_owned(),
@@ -50,10 +50,10 @@ pub(crate) fn put_if(key: &str, value: &str, ttl: Ttl, condition: Condition) -> 
 }
 
 pub(crate) fn delete(key: &str) -> Command {
-    Command::one(TENANT, deletion(key))
+    Command::single(TENANT, delete_op(key))
 }
 
-pub(crate) fn deletion(key: &str) -> Operation {
+pub(crate) fn delete_op(key: &str) -> Operation {
     Operation::Delete(Delete {
         key: key.to_owned(),
         condition: Condition::None,

@@ -14,11 +14,11 @@ use tokio::{
 
 use super::{
     commands::put_tenant,
-    fleet::{Fleet, soon},
+    test_cluster::{TestCluster, deadline},
 };
 
 /// Half of a round trip of 200 ms.
-const ONE_WAY: Duration = Duration::from_millis(100);
+const ONE_WAY_DELAY: Duration = Duration::from_millis(100);
 
 /// Starts a proxy that delays the bytes to and from `target`, and returns its address.
 async fn delaying_proxy(target: String) -> SocketAddr {
@@ -42,7 +42,7 @@ async fn copy_delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
     let read = async move {
         let mut bytes = Vec::with_capacity(4_096);
         while from.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
-            let _ = queue.send((Instant::now() + ONE_WAY, bytes.split_off(0))).await;
+            let _ = queue.send((Instant::now() + ONE_WAY_DELAY, bytes.split_off(0))).await;
         }
     };
     let write = async move {
@@ -56,40 +56,40 @@ async fn copy_delayed(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
 
 /// `KVFLEET_IDLE_SECONDS` sets the length of the idle period.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_round_trip_of_200_ms_causes_no_election_and_allows_reads_writes_and_a_transfer() {
+async fn group_is_stable_and_serves_with_200_ms_round_trip() {
     let idle = std::env::var("KVFLEET_IDLE_SECONDS").map_or(8, |seconds| seconds.parse().unwrap());
-    let fleet = Fleet::blank(3).await;
-    let mut members = fleet.addresses();
+    let cluster = TestCluster::blank(3).await;
+    let mut members = cluster.addresses();
     for member in &mut members {
         member.peer = delaying_proxy(member.peer.clone()).await.to_string();
     }
-    fleet.group(0).initialize(members).await.unwrap();
-    fleet.group(0).propose(put_tenant("t", 1), soon()).await.unwrap();
-    for at in 0..3 {
-        fleet.until_ready(at).await;
+    cluster.group(0).initialize(members).await.unwrap();
+    cluster.group(0).propose(put_tenant("t", 1), deadline()).await.unwrap();
+    for idx in 0..3 {
+        cluster.wait_ready(idx).await;
     }
-    let terms = || [0, 1, 2].map(|at| fleet.group(at).status().term);
+    let terms = || [0, 1, 2].map(|idx| cluster.group(idx).status().term);
     let before = terms();
     tokio::time::sleep(Duration::from_secs(idle)).await;
     assert_eq!(terms(), before, "an idle group held elections");
 
-    let leader = fleet.leader().await;
-    fleet.put((leader + 1) % 3, "k", "v").await;
-    assert_eq!(fleet.get((leader + 2) % 3, "k").await.as_deref(), Some("v"));
-    fleet.group(leader).transfer_leadership(soon()).await.unwrap();
-    assert_ne!(fleet.leader().await, leader);
+    let leader = cluster.leader().await;
+    cluster.put((leader + 1) % 3, "k", "v").await;
+    assert_eq!(cluster.get((leader + 2) % 3, "k").await.as_deref(), Some("v"));
+    cluster.group(leader).transfer_leadership(deadline()).await.unwrap();
+    assert_ne!(cluster.leader().await, leader);
 }
 
 /// Otherwise the one follower that it reaches would never vote for a member that can reach a quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_a_quorum_lets_the_lease_of_its_followers_expire() {
-    let mut fleet = Fleet::formed(4).await;
-    let leader = fleet.leader().await;
-    fleet.disable_election_timers(&[0, 1, 2, 3]);
+async fn leader_without_quorum_lets_follower_leases_expire() {
+    let mut cluster = TestCluster::formed(4).await;
+    let leader = cluster.leader().await;
+    cluster.disable_election_timers(&[0, 1, 2, 3]);
     for lost in [2, 3] {
-        fleet.stop((leader + lost) % 4).await;
+        cluster.stop((leader + lost) % 4).await;
     }
-    let reader = fleet.group(leader).clone();
+    let reader = cluster.group(leader).clone();
     let reads = tokio::spawn(async move {
         loop {
             let _ = reader.read_barrier(Instant::now() + Duration::from_millis(50)).await;
@@ -97,8 +97,9 @@ async fn a_leader_without_a_quorum_lets_the_lease_of_its_followers_expire() {
     });
     let silent = |group: &crate::raft::Group| {
         let core = &group.parts.core;
-        core.heard_leader().is_some_and(|at| at.elapsed() > 2 * core.settings.lease())
+        core.leader_contact()
+            .is_some_and(|contact| contact.elapsed() > 2 * core.settings.lease())
     };
-    fleet.until((leader + 1) % 4, "without heartbeats", silent).await;
+    cluster.wait_for((leader + 1) % 4, "without heartbeats", silent).await;
     reads.abort();
 }

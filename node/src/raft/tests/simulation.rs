@@ -26,16 +26,16 @@ use self::{
 };
 
 /// How many seeds a run of all tests tries.
-const SEEDS: u64 = 60;
+const DEFAULT_SEEDS: u64 = 60;
 
-fn number(name: &str) -> Option<u64> {
-    let given = std::env::var(name).ok().filter(|given| !given.is_empty())?;
-    Some(given.parse().unwrap_or_else(|_| panic!("{name}={given} is not a number")))
+fn env_number(name: &str) -> Option<u64> {
+    let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
+    Some(value.parse().unwrap_or_else(|_| panic!("{name}={value} is not a number")))
 }
 
 /// Runs a seed in a process of its own, and returns what it printed: tokio numbers all tasks of a process, and the order in which the
 /// tasks of a killed member are dropped depends on the numbers.
-fn in_own_process(seed: u64, lines: usize, environment: &[(&str, &str)]) -> Result<String, String> {
+fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> Result<String, String> {
     let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args([
             "raft::tests::simulation::no_seed_breaks_an_invariant",
@@ -60,7 +60,7 @@ fn in_own_process(seed: u64, lines: usize, environment: &[(&str, &str)]) -> Resu
 }
 
 /// A task that never waits stops simulated time permanently.
-fn end_after(limit: Duration) {
+fn exit_after(limit: Duration) {
     std::thread::spawn(move || {
         std::thread::sleep(limit);
         eprintln!("the seed has not ended after {limit:?}: a task that never waits stops simulated time; a debugger shows which");
@@ -69,7 +69,7 @@ fn end_after(limit: Duration) {
 }
 
 /// A seed takes about a second.
-const LIMIT: Duration = Duration::from_secs(180);
+const SEED_TIMEOUT: Duration = Duration::from_secs(180);
 
 const BEGIN: &str = "-- begin\n";
 const END: &str = "-- end\n";
@@ -77,8 +77,8 @@ const END: &str = "-- end\n";
 /// covers rows 50, 57
 #[test]
 fn no_seed_breaks_an_invariant() {
-    if let Some(seed) = number("SEED") {
-        end_after(LIMIT);
+    if let Some(seed) = env_number("SEED") {
+        exit_after(SEED_TIMEOUT);
         let outcome = run(seed);
         print!("{BEGIN}");
         outcome.print();
@@ -90,8 +90,8 @@ fn no_seed_breaks_an_invariant() {
         );
         return;
     }
-    let first = number("FIRST_SEED").unwrap_or(1);
-    let last = first + number("SEEDS").unwrap_or(SEEDS) - 1;
+    let first = env_number("FIRST_SEED").unwrap_or(1);
+    let last = first + env_number("SEEDS").unwrap_or(DEFAULT_SEEDS) - 1;
     let next = std::sync::atomic::AtomicU64::new(first);
     let work = || {
         let mut totals = Totals::default();
@@ -101,7 +101,7 @@ fn no_seed_breaks_an_invariant() {
             if seed > last {
                 return (totals, failed);
             }
-            match in_own_process(seed, 40, &[]) {
+            match run_in_subprocess(seed, 40, &[]) {
                 Ok(printed) => totals.add(&Totals::parse(&printed)),
                 Err(printed) => {
                     println!("SEED={seed} make test-simulation   # fails");
@@ -116,9 +116,9 @@ fn no_seed_breaks_an_invariant() {
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         for worker in workers {
-            let (mine, outcomes) = worker.join().unwrap();
-            totals.add(&mine);
-            failed.extend(outcomes);
+            let (worker_totals, failures) = worker.join().unwrap();
+            totals.add(&worker_totals);
+            failed.extend(failures);
         }
     });
     println!("seeds {first} to {last}: {totals}");
@@ -131,9 +131,9 @@ fn no_seed_breaks_an_invariant() {
 }
 
 #[test]
-fn a_seed_replays_bit_for_bit() {
+fn seed_replays_identically() {
     for seed in [3, 42] {
-        let run = || in_own_process(seed, usize::MAX, &[]).unwrap();
+        let run = || run_in_subprocess(seed, usize::MAX, &[]).unwrap();
         let (first, second) = (run(), run());
         assert!(first.lines().count() > 1_000, "the trace of seed {seed} is empty: {first}");
         let difference = first.lines().zip(second.lines()).find(|(first, second)| first != second);
@@ -144,8 +144,8 @@ fn a_seed_replays_bit_for_bit() {
 
 /// Members that never restart are looked at from their first entry on, too.
 #[test]
-fn a_cluster_without_faults_breaks_no_invariant() {
-    let printed = in_own_process(1, 40, &[(FAULTS, NONE)]).unwrap();
+fn cluster_without_faults_breaks_no_invariant() {
+    let printed = run_in_subprocess(1, 40, &[(FAULTS, NONE)]).unwrap();
     let totals = Totals::parse(&printed);
     assert_eq!((totals.faults, totals.crashes), (0, 0));
     assert!(totals.written > 100, "hardly anything was written: {totals}");
@@ -153,8 +153,8 @@ fn a_cluster_without_faults_breaks_no_invariant() {
 
 /// The twin of the whole: on disks that report flushes and do none, acknowledged writes and votes are lost, and that is seen.
 #[test]
-fn disks_that_ignore_flushes_are_seen() {
-    let seen = (1..=SEEDS).find_map(|seed| in_own_process(seed, 0, &[(FLUSHES, IGNORED)]).err());
-    let seen = seen.expect("no seed has noticed that nothing was flushed");
-    assert!(seen.contains("breaks an invariant"), "{seen}");
+fn ignored_flushes_are_detected() {
+    let failure = (1..=DEFAULT_SEEDS).find_map(|seed| run_in_subprocess(seed, 0, &[(FLUSHES, IGNORED)]).err());
+    let failure = failure.expect("no seed has noticed that nothing was flushed");
+    assert!(failure.contains("breaks an invariant"), "{failure}");
 }

@@ -8,14 +8,14 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 
 use crate::{
-    log::{Options, Wal},
+    log::{Wal, WalOptions},
     raft::engine::{
-        log_store::{Durable, LogStore},
+        log_store::{DurableEnd, LogStore},
         state_machine::{self, StateMachine},
         types::{Entry, Payload, Types, log_id},
     },
     state::Machine,
-    storage::{FjallStore, FjallStores},
+    storage::{FjallStore, FjallStoreManager},
 };
 
 struct Builder;
@@ -23,10 +23,10 @@ struct Builder;
 impl openraft::testing::log::StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
         let directory = tempfile::tempdir().unwrap();
-        let wal = Wal::open(&directory.path().join("raft"), Options::default()).unwrap();
-        let (machine, _) = Machine::open(FjallStores::open(&directory.path().join("sm")).unwrap()).unwrap();
+        let wal = Wal::open(&directory.path().join("raft"), WalOptions::default()).unwrap();
+        let (machine, _) = Machine::open(FjallStoreManager::open(&directory.path().join("sm")).unwrap()).unwrap();
         // The suite applies entries that it never appends.
-        let durable = watch::Sender::new(Durable::Below(u64::MAX)).subscribe();
+        let durable = watch::Sender::new(DurableEnd::Below(u64::MAX)).subscribe();
         let (machine, _) = state_machine::start(machine, durable, Arc::default(), |_| {}).unwrap();
         Ok((directory, LogStore::new(wal), machine))
     }
@@ -34,10 +34,10 @@ impl openraft::testing::log::StoreBuilder<Types, LogStore, StateMachine, TempDir
 
 /// An entry that is committed elsewhere and not yet on this member's disk must wait: after a power cut the log would lack it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_applied_before_it_is_durable_here() {
+async fn entry_is_not_applied_before_it_is_locally_durable() {
     let directory = tempfile::tempdir().unwrap();
     let (machine, views) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
-    let durable = watch::Sender::new(Durable::Below(1));
+    let durable = watch::Sender::new(DurableEnd::Below(1));
     let (mut machine, _) = state_machine::start(machine, durable.subscribe(), Arc::default(), |_| {}).unwrap();
     let blank = |index| {
         Ok((
@@ -55,11 +55,11 @@ async fn nothing_is_applied_before_it_is_durable_here() {
     // Applying has a thread of its own, so one poll would prove nothing; this long an entry never takes.
     assert!(tokio::time::timeout(Duration::from_millis(300), &mut second).await.is_err());
     assert_eq!(views.latest().applied().map(|applied| applied.index), Some(0));
-    durable.send_replace(Durable::Below(2));
+    durable.send_replace(DurableEnd::Below(2));
     second.await.unwrap();
     assert_eq!(views.latest().applied().map(|applied| applied.index), Some(1));
 
-    durable.send_replace(Durable::Failed);
+    durable.send_replace(DurableEnd::Failed);
     assert!(machine.apply(stream::iter([blank(2)])).await.is_err());
     assert_eq!(views.latest().applied().map(|applied| applied.index), Some(1));
 }

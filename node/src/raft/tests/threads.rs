@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     commands::put,
-    fleet::{Fleet, soon},
+    fleet::{Fleet, deadline},
 };
 use crate::{raft::Barrier, runtime::Runtimes, time_limit};
 
@@ -42,9 +42,13 @@ fn a_leader_stays_while_no_thread_of_tenants_is_free() {
         }
         let mut rounds = 0;
         while Instant::now() < until {
-            fleet.group(leader).propose(put("k", "v"), soon()).await.unwrap();
-            fleet.group(leader).read_for(None, Barrier::Lease, soon()).await.unwrap();
-            fleet.group((leader + 1) % 3).read_barrier(soon()).await.unwrap();
+            fleet.group(leader).propose(put("k", "v"), deadline()).await.unwrap();
+            fleet
+                .group(leader)
+                .read_barrier_for(None, Barrier::Lease, deadline())
+                .await
+                .unwrap();
+            fleet.group((leader + 1) % 3).read_barrier(deadline()).await.unwrap();
             rounds += u32::from(Instant::now() < until);
         }
         assert!(rounds > 0, "no write and read completed while the tenants' threads were blocked");

@@ -9,16 +9,16 @@ use openraft::{impls::ProgressResponder, raft::ClientWriteResult};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
-    flying::Flying,
+    in_flight::InFlight,
     prepared,
-    queue::{Queue, Waiting, answer_all, late},
+    queue::{ProposalQueue, QueuedCommand, respond_all, timed_out},
 };
 use crate::{
     raft::{
         core::{Core, leader::Leadership},
         engine::{
-            encoding::Attempt,
-            types::{Data, Types},
+            encoding::ProposeAttempt,
+            types::{EntryData, Types},
         },
         error::ProposeError,
     },
@@ -26,139 +26,141 @@ use crate::{
 };
 
 /// So many entries may be under way, of many writes each …
-const UNDER_WAY: usize = 4;
+const MAX_IN_FLIGHT: usize = 4;
 /// … beside ones that have this many bytes, on average. A smaller one is alone under way: what comes meanwhile shares the next one, and the
 /// cost of an entry is paid once for all of it.
-const WORTH_OVERLAPPING: usize = 256 << 10;
+const MIN_PIPELINE_BYTES: usize = 256 << 10;
 /// So many entries of one write may be under way, while entries may not hold more.
-const UNDER_WAY_ALONE: usize = 1024;
+const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
 /// Far enough: there is no deadline to look at.
-const LATER: Duration = Duration::from_secs(3600);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 pub(super) struct Proposer {
     core: Arc<Core>,
-    queue: Arc<Queue>,
+    queue: Arc<ProposalQueue>,
 }
 
 impl Proposer {
-    pub(super) fn new(core: Arc<Core>, queue: Arc<Queue>) -> Self {
+    pub(super) fn new(core: Arc<Core>, queue: Arc<ProposalQueue>) -> Self {
         Proposer { core, queue }
     }
 
     /// Proposes until the group closes.
     pub(super) async fn run(self) {
-        let _closing = Closing(&self.queue);
+        let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
-        let mut flying = Flying::default();
-        let mut look = std::pin::pin!(sleep_until(Instant::now() + LATER));
+        let mut in_flight = InFlight::default();
+        let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
             loop {
-                let many = self.may_hold_many();
-                if !flying.has_room(many) {
+                let batching = self.supports_batching();
+                if !in_flight.has_capacity(batching) {
                     break;
                 }
-                let group = self.queue.take(Instant::now(), many);
-                if group.is_empty() {
+                let batch = self.queue.take(Instant::now(), batching);
+                if batch.is_empty() {
                     break;
                 }
-                self.hand_over(group, &mut flying).await;
+                self.propose(batch, &mut in_flight).await;
             }
-            let next = self.queue.next_look().unwrap_or_else(|| Instant::now() + LATER);
+            let next = self.queue.next_check().unwrap_or_else(|| Instant::now() + IDLE_SLEEP);
             // Never put off: that would cost a registration per entry.
-            if next < look.deadline() || look.is_elapsed() {
-                look.as_mut().reset(next);
+            if next < timer.deadline() || timer.is_elapsed() {
+                timer.as_mut().reset(next);
             }
             tokio::select! {
                 biased;
-                () = flying.answer(), if !flying.is_empty() => {}
+                () = in_flight.complete_next(), if !in_flight.is_empty() => {}
                 // The sender lives in the core.
                 _ = leadership.changed() => {
                     let now = *leadership.borrow_and_update();
-                    if !now.own {
-                        self.queue.give_back();
+                    if !now.is_leader {
+                        self.queue.reject_all();
                     }
-                    self.look_at(now, &mut flying);
+                    self.update_leadership(now, &mut in_flight);
                 }
-                () = look.as_mut() => {
+                () = timer.as_mut() => {
                     let now = Instant::now();
-                    let then = flying.expire(now);
-                    self.queue.expire(now, then);
+                    let next_deadline = in_flight.expire(now);
+                    self.queue.expire(now, next_deadline);
                 }
-                () = self.queue.news() => {}
+                () = self.queue.notified() => {}
             }
         }
     }
 
-    fn look_at(&self, leadership: Leadership, flying: &mut Flying) {
-        if let Some(end) = flying.look_at(leadership, self.core.settings.grace()) {
-            self.queue.look_by(end);
+    fn update_leadership(&self, leadership: Leadership, in_flight: &mut InFlight) {
+        if let Some(end) = in_flight.update_leadership(leadership, self.core.settings.grace()) {
+            self.queue.check_by(end);
         }
     }
 
     /// Whether every member understands an entry of many writes.
-    fn may_hold_many(&self) -> bool {
-        self.core.views.latest().level() >= Level::MANY_WRITES
+    fn supports_batching(&self) -> bool {
+        self.core.views.latest().level() >= Level::MULTI_WRITE
     }
 
     /// Gives openraft an entry of these commands.
-    async fn hand_over(&self, mut group: Vec<Waiting>, flying: &mut Flying) {
+    async fn propose(&self, mut batch: Vec<QueuedCommand>, in_flight: &mut InFlight) {
         loop {
-            let known = *self.core.leadership.borrow();
-            let Some(earliest) = group.iter().map(|waiting| waiting.deadline).min() else {
+            let leadership = *self.core.leadership.borrow();
+            let Some(earliest) = batch.iter().map(|queued| queued.deadline).min() else {
                 return;
             };
-            if !known.own {
-                return answer_all(group, || Attempt::Untouched);
+            if !leadership.is_leader {
+                return respond_all(batch, || ProposeAttempt::NotProposed);
             }
-            let data = match self.entry(&group) {
-                Ok(bytes) => Data(bytes),
-                Err(error) => return answer_all(group, || Attempt::Over(Err(ProposeError::Failed(error.to_string())))),
+            let data = match self.entry(&batch) {
+                Ok(bytes) => EntryData(bytes),
+                Err(error) => return respond_all(batch, || ProposeAttempt::Done(Err(ProposeError::Failed(error.to_string())))),
             };
             let bytes = data.0.len();
-            let (responder, told) = ProgressResponder::<Types, ClientWriteResult<Types>>::complete_only();
+            let (responder, result) = ProgressResponder::<Types, ClientWriteResult<Types>>::complete_only();
             match timeout_at(earliest, self.core.raft.client_write_ff(data, Some(responder))).await {
                 Ok(Ok(())) => {
-                    flying.add(group, bytes, known.term, told);
+                    in_flight.add(batch, bytes, leadership.term, result);
                     // A leadership that was lost before is not told again.
-                    return self.look_at(known, flying);
+                    return self.update_leadership(leadership, in_flight);
                 }
                 // openraft is closing down; it took nothing, but why it stops is told by `failed`, and other members may lead.
-                Ok(Err(_)) => return answer_all(group, || Attempt::Untouched),
+                Ok(Err(_)) => return respond_all(batch, || ProposeAttempt::NotProposed),
                 // Still in front of openraft's queue, so it is in no log.
                 Err(_) => {
                     let now = Instant::now();
-                    let (over, left) = group.into_iter().partition(|waiting| waiting.deadline <= now);
-                    answer_all(over, late);
-                    group = left;
+                    let (expired, remaining) = batch.into_iter().partition(|queued| queued.deadline <= now);
+                    respond_all(expired, timed_out);
+                    batch = remaining;
                 }
             }
         }
     }
 
-    fn entry(&self, group: &[Waiting]) -> Result<Bytes, DecodeError> {
-        let stamp_ms = self.core.transport.clock().stamp();
-        match group {
-            [Waiting { prepared, .. }] if prepared.shared_records().is_none() || !self.may_hold_many() => prepared.alone(stamp_ms),
-            group => Ok(prepared::together(stamp_ms, group.iter().map(|waiting| &waiting.prepared))),
+    fn entry(&self, batch: &[QueuedCommand]) -> Result<Bytes, DecodeError> {
+        let stamp_ms = self.core.transport.clock().timestamp();
+        match batch {
+            [QueuedCommand { prepared, .. }] if prepared.shared_records().is_none() || !self.supports_batching() => {
+                prepared.encode_single(stamp_ms)
+            }
+            batch => Ok(prepared::encode_batch(stamp_ms, batch.iter().map(|queued| &queued.prepared))),
         }
     }
 }
 
-impl Flying {
+impl InFlight {
     /// Whether another entry may go.
-    pub(super) fn has_room(&self, may_hold_many: bool) -> bool {
-        match self.held {
+    pub(super) fn has_capacity(&self, batching: bool) -> bool {
+        match self.active {
             0 => true,
-            held if may_hold_many => held < UNDER_WAY && self.held_bytes >= held * WORTH_OVERLAPPING,
-            held => held < UNDER_WAY_ALONE,
+            active if batching => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
+            active => active < MAX_IN_FLIGHT_UNBATCHED,
         }
     }
 }
 
 /// When the proposer is gone, its queue takes nothing.
-struct Closing<'q>(&'q Queue);
+struct CloseOnDrop<'q>(&'q ProposalQueue);
 
-impl Drop for Closing<'_> {
+impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
         self.0.close();
     }

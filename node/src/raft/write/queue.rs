@@ -16,99 +16,99 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::prepared::Prepared;
-use crate::raft::engine::encoding::Attempt;
+use super::prepared::PreparedCommand;
+use crate::raft::engine::encoding::ProposeAttempt;
 use crate::raft::error::ProposeError;
 
 /// The writes of an entry read and change this many records together …
-pub(super) const ENTRY_RECORDS: usize = 2_048;
+pub(super) const MAX_ENTRY_RECORDS: usize = 2_048;
 /// … and have this many bytes: one that is larger in either is alone.
-pub(super) const ENTRY_BYTES: usize = 1 << 20;
+pub(super) const MAX_ENTRY_BYTES: usize = 1 << 20;
 /// A write of more bytes than this is a large one.
 const LARGE_BYTES: usize = 64 << 10;
 /// A command takes one share of the queue, and one more for each of these bytes.
-const SHARE: usize = 1 << 10;
+const PERMIT_BYTES: usize = 1 << 10;
 /// The shares of each line: 16 MiB of small writes or as many commands, 32 MiB of large ones, and 4 MiB of what is no write.
-const SHARES: [usize; LINES] = [16 << 10, 32 << 10, 4 << 10];
+const CLASS_PERMITS: [usize; CLASSES] = [16 << 10, 32 << 10, 4 << 10];
 /// Small writes, large ones, and what is no write.
-const LINES: usize = 3;
+const CLASSES: usize = 3;
 
 /// A command that waits.
-pub(super) struct Waiting {
-    pub(super) prepared: Prepared,
+pub(super) struct QueuedCommand {
+    pub(super) prepared: PreparedCommand,
     pub(super) deadline: Instant,
-    pub(super) answer: Answer,
+    pub(super) responder: Responder,
 }
 
 /// Where a command's answer goes. Its caller always has one: dropped without, it says what is known.
-pub(super) struct Answer {
-    to: Option<oneshot::Sender<Attempt>>,
+pub(super) struct Responder {
+    sender: Option<oneshot::Sender<ProposeAttempt>>,
     proposed: bool,
 }
 
-impl Answer {
-    fn new(to: oneshot::Sender<Attempt>) -> Self {
-        Answer {
-            to: Some(to),
+impl Responder {
+    fn new(sender: oneshot::Sender<ProposeAttempt>) -> Self {
+        Responder {
+            sender: Some(sender),
             proposed: false,
         }
     }
 
-    pub(super) fn send(mut self, attempt: Attempt) {
-        if let Some(to) = self.to.take() {
+    pub(super) fn send(mut self, attempt: ProposeAttempt) {
+        if let Some(sender) = self.sender.take() {
             // A caller that has gone away needs none.
-            let _ = to.send(attempt);
+            let _ = sender.send(attempt);
         }
     }
 
     /// From here on it may be applied without an answer.
-    pub(super) fn is_proposed(&mut self) {
+    pub(super) fn mark_proposed(&mut self) {
         self.proposed = true;
     }
 
-    fn is_unwanted(&self) -> bool {
-        self.to.as_ref().is_none_or(oneshot::Sender::is_closed)
+    fn is_abandoned(&self) -> bool {
+        self.sender.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 }
 
-impl Drop for Answer {
+impl Drop for Responder {
     fn drop(&mut self) {
-        if let Some(to) = self.to.take() {
-            let _ = to.send(if self.proposed {
-                Attempt::Over(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))
+        if let Some(sender) = self.sender.take() {
+            let _ = sender.send(if self.proposed {
+                ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))
             } else {
-                Attempt::Untouched
+                ProposeAttempt::NotProposed
             });
         }
     }
 }
 
 /// The queue of one member.
-pub(crate) struct Queue {
+pub(crate) struct ProposalQueue {
     state: Mutex<State>,
-    rooms: [Semaphore; LINES],
+    capacity: [Semaphore; CLASSES],
     /// For the proposer: something that it waits for has come.
-    news: Notify,
+    wakeup: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    lines: [VecDeque<Waiting>; LINES],
+    queues: [VecDeque<QueuedCommand>; CLASSES],
     /// The line that the next group is taken from, if something waits in it.
-    turn: usize,
+    next_class: usize,
     /// The proposer has nothing to do until a command comes.
     is_idle: bool,
     /// When the proposer looks at the deadlines next; none while there is none to look at.
-    next_look: Option<Instant>,
+    next_check: Option<Instant>,
     is_closed: bool,
 }
 
-impl Queue {
+impl ProposalQueue {
     pub(crate) fn new() -> Self {
-        Queue {
+        ProposalQueue {
             state: Mutex::default(),
-            rooms: SHARES.map(Semaphore::new),
-            news: Notify::new(),
+            capacity: CLASS_PERMITS.map(Semaphore::new),
+            wakeup: Notify::new(),
         }
     }
 
@@ -116,83 +116,87 @@ impl Queue {
     ///
     /// # Errors
     /// What becomes of it, when the queue stays full or nothing is proposed here any more.
-    pub(super) async fn push(&self, prepared: Prepared, deadline: Instant) -> Result<oneshot::Receiver<Attempt>, Attempt> {
-        let (room, shares) = (self.room(&prepared), shares(&prepared));
-        match room.try_acquire_many(shares) {
+    pub(super) async fn push(
+        &self,
+        prepared: PreparedCommand,
+        deadline: Instant,
+    ) -> Result<oneshot::Receiver<ProposeAttempt>, ProposeAttempt> {
+        let (semaphore, count) = (self.semaphore(&prepared), permits_for(&prepared));
+        match semaphore.try_acquire_many(count) {
             Ok(permits) => permits.forget(),
-            Err(_) => match timeout_at(deadline, room.acquire_many(shares)).await {
+            Err(_) => match timeout_at(deadline, semaphore.acquire_many(count)).await {
                 Ok(Ok(permits)) => permits.forget(),
-                Ok(Err(_)) => return Err(Attempt::Untouched),
-                Err(_) => return Err(late()),
+                Ok(Err(_)) => return Err(ProposeAttempt::NotProposed),
+                Err(_) => return Err(timed_out()),
             },
         }
-        let (to, answer) = oneshot::channel();
-        let waiting = Waiting {
+        let (sender, receiver) = oneshot::channel();
+        let queued = QueuedCommand {
             prepared,
             deadline,
-            answer: Answer::new(to),
+            responder: Responder::new(sender),
         };
-        if self.lock().admit(waiting) {
-            self.news.notify_one();
+        if self.lock().enqueue(queued) {
+            self.wakeup.notify_one();
         }
-        Ok(answer)
+        Ok(receiver)
     }
 
     /// The next group, if one waits: one command, or, if an entry `may_hold_many`, as many writes as fit.
-    pub(super) fn take(&self, now: Instant, may_hold_many: bool) -> Vec<Waiting> {
-        let (group, over) = self.lock().take(now, may_hold_many);
-        self.make_room(&group);
-        self.make_room(&over);
-        answer_all(over, late);
-        group
+    pub(super) fn take(&self, now: Instant, batching: bool) -> Vec<QueuedCommand> {
+        let (batch, expired) = self.lock().take(now, batching);
+        self.release(&batch);
+        self.release(&expired);
+        respond_all(expired, timed_out);
+        batch
     }
 
     /// Everything that waits is not proposed here.
-    pub(super) fn give_back(&self) {
-        let given = self.lock().drain();
-        self.make_room(&given);
+    pub(super) fn reject_all(&self) {
+        let drained = self.lock().drain();
+        self.release(&drained);
     }
 
     /// Answers those whose deadline has passed. The next look is `then`, or at the earliest deadline of the rest; a command that comes with
     /// an earlier one makes it earlier.
-    pub(super) fn expire(&self, now: Instant, then: Option<Instant>) {
-        let over = self.lock().expire(now, then);
-        self.make_room(&over);
-        answer_all(over, late);
+    pub(super) fn expire(&self, now: Instant, next_deadline: Option<Instant>) {
+        let expired = self.lock().expire(now, next_deadline);
+        self.release(&expired);
+        respond_all(expired, timed_out);
     }
 
     /// Waits until a command has come that the proposer wants to know of.
-    pub(super) async fn news(&self) {
-        self.news.notified().await;
+    pub(super) async fn notified(&self) {
+        self.wakeup.notified().await;
     }
 
     /// When the deadlines are to be looked at.
-    pub(super) fn next_look(&self) -> Option<Instant> {
-        self.lock().next_look
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        self.lock().next_check
     }
 
     /// Has the deadlines looked at by then.
-    pub(super) fn look_by(&self, at: Instant) {
+    pub(super) fn check_by(&self, at: Instant) {
         let mut state = self.lock();
-        state.next_look = Some(state.next_look.map_or(at, |known| known.min(at)));
+        state.next_check = Some(state.next_check.map_or(at, |current| current.min(at)));
     }
 
     /// Nothing is proposed here any more.
     pub(super) fn close(&self) {
         self.lock().is_closed = true;
-        self.give_back();
-        for room in &self.rooms {
-            room.close();
+        self.reject_all();
+        for semaphore in &self.capacity {
+            semaphore.close();
         }
     }
 
-    fn room(&self, prepared: &Prepared) -> &Semaphore {
-        of_line(prepared, self.rooms.each_ref())
+    fn semaphore(&self, prepared: &PreparedCommand) -> &Semaphore {
+        by_class(prepared, self.capacity.each_ref())
     }
 
-    fn make_room(&self, left: &[Waiting]) {
-        for Waiting { prepared, .. } in left {
-            self.room(prepared).add_permits(shares(prepared) as usize);
+    fn release(&self, commands: &[QueuedCommand]) {
+        for QueuedCommand { prepared, .. } in commands {
+            self.semaphore(prepared).add_permits(permits_for(prepared) as usize);
         }
     }
 
@@ -203,70 +207,76 @@ impl Queue {
 
 impl State {
     /// Answers whether the proposer must be told.
-    fn admit(&mut self, waiting: Waiting) -> bool {
+    fn enqueue(&mut self, queued: QueuedCommand) -> bool {
         if self.is_closed {
             return false;
         }
-        let sooner = self.next_look.is_none_or(|at| waiting.deadline < at);
+        let sooner = self.next_check.is_none_or(|at| queued.deadline < at);
         if sooner {
-            self.next_look = Some(waiting.deadline);
+            self.next_check = Some(queued.deadline);
         }
-        of_line(&waiting.prepared, self.lines.each_mut()).push_back(waiting);
+        by_class(&queued.prepared, self.queues.each_mut()).push_back(queued);
         std::mem::take(&mut self.is_idle) || sooner
     }
 
     /// Takes a group, and what is over on the way to it: late, or without a caller. The lines take turns.
-    fn take(&mut self, now: Instant, may_hold_many: bool) -> (Vec<Waiting>, Vec<Waiting>) {
-        let (mut group, mut over) = (Vec::new(), Vec::new());
-        let most = if may_hold_many { ENTRY_RECORDS } else { 0 };
-        for _ in 0..LINES {
-            let line = self.turn;
-            self.turn = (line + 1) % LINES;
-            if let Some(line) = self.lines.get_mut(line) {
-                take_from(line, now, most, &mut group, &mut over);
+    fn take(&mut self, now: Instant, batching: bool) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
+        let (mut batch, mut expired) = (Vec::new(), Vec::new());
+        let max_records = if batching { MAX_ENTRY_RECORDS } else { 0 };
+        for _ in 0..CLASSES {
+            let queue = self.next_class;
+            self.next_class = (queue + 1) % CLASSES;
+            if let Some(queue) = self.queues.get_mut(queue) {
+                take_from(queue, now, max_records, &mut batch, &mut expired);
             }
-            if !group.is_empty() {
+            if !batch.is_empty() {
                 break;
             }
         }
-        self.is_idle = group.is_empty();
-        (group, over)
+        self.is_idle = batch.is_empty();
+        (batch, expired)
     }
 
-    fn drain(&mut self) -> Vec<Waiting> {
-        self.lines.iter_mut().flat_map(|line| line.drain(..)).collect()
+    fn drain(&mut self) -> Vec<QueuedCommand> {
+        self.queues.iter_mut().flat_map(|queue| queue.drain(..)).collect()
     }
 
-    fn expire(&mut self, now: Instant, then: Option<Instant>) -> Vec<Waiting> {
-        let mut over = Vec::new();
-        for lane in &mut self.lines {
-            if lane.iter().any(|waiting| waiting.deadline <= now) {
-                let (late, left): (VecDeque<_>, VecDeque<_>) = lane.drain(..).partition(|waiting| waiting.deadline <= now);
-                over.extend(late);
-                *lane = left;
+    fn expire(&mut self, now: Instant, next_deadline: Option<Instant>) -> Vec<QueuedCommand> {
+        let mut expired = Vec::new();
+        for queue in &mut self.queues {
+            if queue.iter().any(|queued| queued.deadline <= now) {
+                let (overdue, commands): (VecDeque<_>, VecDeque<_>) = queue.drain(..).partition(|queued| queued.deadline <= now);
+                expired.extend(overdue);
+                *queue = commands;
             }
         }
-        let waiting = self.lines.iter().flatten().map(|waiting| waiting.deadline);
-        self.next_look = waiting.chain(then).min();
-        over
+        let queued = self.queues.iter().flatten().map(|queued| queued.deadline);
+        self.next_check = queued.chain(next_deadline).min();
+        expired
     }
 }
 
-fn take_from(line: &mut VecDeque<Waiting>, now: Instant, most: usize, group: &mut Vec<Waiting>, over: &mut Vec<Waiting>) {
+fn take_from(
+    queue: &mut VecDeque<QueuedCommand>,
+    now: Instant,
+    max_records: usize,
+    batch: &mut Vec<QueuedCommand>,
+    expired: &mut Vec<QueuedCommand>,
+) {
     let (mut records, mut bytes) = (0, 0);
-    while let Some(next) = line.pop_front() {
+    while let Some(next) = queue.pop_front() {
         let length = next.prepared.bytes().len();
-        if next.deadline <= now || next.answer.is_unwanted() {
-            over.push(next);
+        if next.deadline <= now || next.responder.is_abandoned() {
+            expired.push(next);
             continue;
         }
         let shared = next.prepared.shared_records();
-        let fits = shared.is_some_and(|more| records + more <= most && bytes + length <= ENTRY_BYTES);
-        if !group.is_empty() && !fits {
-            line.push_front(next);
+        let fits = shared.is_some_and(|more| records + more <= max_records && bytes + length <= MAX_ENTRY_BYTES);
+        if !batch.is_empty() && !fits {
+            queue.push_front(next);
             break;
         }
-        group.push(next);
+        batch.push(next);
         let Some(more) = shared else { break };
         records += more;
         bytes += length;
@@ -274,7 +284,7 @@ fn take_from(line: &mut VecDeque<Waiting>, now: Instant, most: usize, group: &mu
 }
 
 /// Of what each line has, that of the line that a command waits in.
-fn of_line<T>(prepared: &Prepared, [small, large, others]: [T; LINES]) -> T {
+fn by_class<T>(prepared: &PreparedCommand, [small, large, others]: [T; CLASSES]) -> T {
     match prepared.is_write() {
         true if prepared.bytes().len() <= LARGE_BYTES => small,
         true => large,
@@ -283,18 +293,18 @@ fn of_line<T>(prepared: &Prepared, [small, large, others]: [T; LINES]) -> T {
 }
 
 /// One that is larger than its line takes all of it.
-fn shares(prepared: &Prepared) -> u32 {
-    let wanted = 1 + prepared.bytes().len() / SHARE;
-    u32::try_from(wanted.min(of_line(prepared, SHARES))).unwrap_or(u32::MAX)
+fn permits_for(prepared: &PreparedCommand) -> u32 {
+    let needed = 1 + prepared.bytes().len() / PERMIT_BYTES;
+    u32::try_from(needed.min(by_class(prepared, CLASS_PERMITS))).unwrap_or(u32::MAX)
 }
 
-pub(super) fn late() -> Attempt {
+pub(super) fn timed_out() -> ProposeAttempt {
     let outcome = Outcome::NotApplied;
-    Attempt::Over(Err(ProposeError::Deadline { outcome }))
+    ProposeAttempt::Done(Err(ProposeError::Deadline { outcome }))
 }
 
-pub(super) fn answer_all(waiting: Vec<Waiting>, attempt: impl Fn() -> Attempt) {
-    for waiting in waiting {
-        waiting.answer.send(attempt());
+pub(super) fn respond_all(queued: Vec<QueuedCommand>, attempt: impl Fn() -> ProposeAttempt) {
+    for queued in queued {
+        queued.responder.send(attempt());
     }
 }

@@ -6,101 +6,105 @@ use kvfleet_api::error::Outcome;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    flying::Flying,
-    prepared::Prepared,
-    propose::admit,
-    queue::{ENTRY_BYTES, ENTRY_RECORDS, Queue, Waiting},
+    in_flight::InFlight,
+    prepared::PreparedCommand,
+    propose::require_level,
+    queue::{MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, ProposalQueue, QueuedCommand},
 };
 use crate::{
     raft::{
         core::leader::Leadership,
-        engine::encoding::Attempt,
+        engine::encoding::ProposeAttempt,
         error::ProposeError,
-        tests::commands::{self, deletion},
+        tests::commands::{self, delete_op},
     },
-    state::{Bound, Command, Level, TenantId, Write},
+    state::{Command, Level, TenantId, WorkLimit, Write},
 };
 
-fn put(key: &str, bytes: usize) -> Prepared {
-    Prepared::new(commands::put(key, &"v".repeat(bytes))).0
+fn put(key: &str, bytes: usize) -> PreparedCommand {
+    PreparedCommand::new(commands::put(key, &"v".repeat(bytes))).0
 }
 
-fn sweep() -> Prepared {
-    Prepared::new(Command::Sweep { limit: Bound::STEP }).0
+fn sweep() -> PreparedCommand {
+    PreparedCommand::new(Command::Sweep { limit: WorkLimit::STEP }).0
 }
 
-fn soon() -> Instant {
+fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
-async fn push(queue: &Queue, prepared: Prepared) -> oneshot::Receiver<Attempt> {
-    queue.push(prepared, soon()).await.unwrap()
+async fn push(queue: &ProposalQueue, prepared: PreparedCommand) -> oneshot::Receiver<ProposeAttempt> {
+    queue.push(prepared, deadline()).await.unwrap()
 }
 
 /// The next group of an entry that may hold many writes.
-fn take(queue: &Queue) -> Vec<Waiting> {
+fn take(queue: &ProposalQueue) -> Vec<QueuedCommand> {
     queue.take(Instant::now(), true)
 }
 
 /// Pushes these, until there is no room for the next.
-async fn push_all(queue: &Queue, all: impl IntoIterator<Item = Prepared>) -> Vec<oneshot::Receiver<Attempt>> {
-    let mut answers = Vec::new();
+async fn push_all(queue: &ProposalQueue, all: impl IntoIterator<Item = PreparedCommand>) -> Vec<oneshot::Receiver<ProposeAttempt>> {
+    let mut receivers = Vec::new();
     for prepared in all {
-        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, soon())).await {
-            Ok(answer) => answers.push(answer.unwrap()),
+        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, deadline())).await {
+            Ok(receiver) => receivers.push(receiver.unwrap()),
             Err(_) => break,
         }
     }
-    answers
+    receivers
 }
 
 /// The lengths of the proposals of a group.
-fn lengths(group: &[Waiting]) -> Vec<usize> {
-    group.iter().map(|waiting| waiting.prepared.bytes().len()).collect()
+fn lengths(batch: &[QueuedCommand]) -> Vec<usize> {
+    batch.iter().map(|queued| queued.prepared.bytes().len()).collect()
 }
 
-fn is_late(attempt: &Attempt) -> bool {
+fn is_timed_out(attempt: &ProposeAttempt) -> bool {
     let outcome = Outcome::NotApplied;
-    matches!(attempt, Attempt::Over(Err(error)) if *error == ProposeError::Deadline { outcome })
+    matches!(attempt, ProposeAttempt::Done(Err(error)) if *error == ProposeError::Deadline { outcome })
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_goes_together_in_order_and_within_bounds() {
-    let queue = Queue::new();
-    let _small = push_all(&queue, (0..ENTRY_RECORDS + 10).map(|number| put("k", number / 8))).await;
+async fn writes_are_batched_in_order_within_the_entry_limits() {
+    let queue = ProposalQueue::new();
+    let _small = push_all(&queue, (0..MAX_ENTRY_RECORDS + 10).map(|number| put("k", number / 8))).await;
     let first = take(&queue);
     assert!(lengths(&first).is_sorted());
-    assert_eq!(first.len(), ENTRY_RECORDS);
+    assert_eq!(first.len(), MAX_ENTRY_RECORDS);
     assert_eq!(take(&queue).len(), 10);
     assert!(take(&queue).is_empty());
 
     let _larger = push_all(&queue, vec![put("k", 60 << 10); 40]).await;
-    let group = take(&queue);
-    let bytes: usize = lengths(&group).iter().sum();
-    assert!(group.len() > 10 && bytes <= ENTRY_BYTES, "{} writes of {bytes} bytes", group.len());
+    let batch = take(&queue);
+    let bytes: usize = lengths(&batch).iter().sum();
+    assert!(
+        batch.len() > 10 && bytes <= MAX_ENTRY_BYTES,
+        "{} writes of {bytes} bytes",
+        batch.len()
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn below_the_level_a_write_is_alone() {
-    let queue = Queue::new();
-    let _answers = (push(&queue, put("a", 1)).await, push(&queue, put("b", 1)).await);
+async fn writes_are_not_batched_below_the_feature_level() {
+    let queue = ProposalQueue::new();
+    let _receivers = (push(&queue, put("a", 1)).await, push(&queue, put("b", 1)).await);
     assert_eq!(queue.take(Instant::now(), false).len(), 1);
     assert_eq!(queue.take(Instant::now(), false).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn background_work_has_an_entry_of_its_own() {
-    let queue = Queue::new();
-    let _answers = push_all(&queue, [put("a", 100 << 10), sweep(), sweep(), put("b", 100 << 10)]).await;
+async fn background_command_gets_its_own_entry() {
+    let queue = ProposalQueue::new();
+    let _receivers = push_all(&queue, [put("a", 100 << 10), sweep(), sweep(), put("b", 100 << 10)]).await;
     for expected in [vec![true, true], vec![false], vec![false]] {
-        let writes: Vec<_> = take(&queue).iter().map(|waiting| waiting.prepared.is_write()).collect();
+        let writes: Vec<_> = take(&queue).iter().map(|queued| queued.prepared.is_write()).collect();
         assert_eq!(writes, expected);
     }
 }
 
-fn deletions(count: usize) -> Prepared {
-    let operations = (0..count).map(|number| deletion(&number.to_string())).collect();
-    Prepared::new(Command::Write(Write {
+fn deletions(count: usize) -> PreparedCommand {
+    let operations = (0..count).map(|number| delete_op(&number.to_string())).collect();
+    PreparedCommand::new(Command::Write(Write {
         tenant: TenantId(1),
         request: None,
         checks: Vec::new(),
@@ -114,25 +118,25 @@ fn deletions(count: usize) -> Prepared {
 
 /// A batch counts as what it may touch, not as one write.
 #[tokio::test(start_paused = true)]
-async fn writes_of_many_operations_share_an_entry_up_to_its_records() {
-    let queue = Queue::new();
+async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
+    let queue = ProposalQueue::new();
     let batches = [
         deletions(100),
         put("a", 1),
-        deletions(ENTRY_RECORDS - 101),
+        deletions(MAX_ENTRY_RECORDS - 101),
         put("b", 1),
-        deletions(ENTRY_RECORDS + 1),
+        deletions(MAX_ENTRY_RECORDS + 1),
     ];
-    let _answers = push_all(&queue, batches).await;
+    let _receivers = push_all(&queue, batches).await;
     assert_eq!([(); 3].map(|()| take(&queue).len()), [3, 1, 1]);
 }
 
 /// However many large writes wait, of the queue or for room in it.
 #[tokio::test(start_paused = true)]
-async fn a_full_line_of_large_writes_keeps_no_other_out() {
-    let queue = Queue::new();
+async fn full_queue_of_large_writes_does_not_block_other_classes() {
+    let queue = ProposalQueue::new();
     let _large = push_all(&queue, std::iter::repeat(put("k", 8 << 20))).await;
-    let mut more = Box::pin(queue.push(put("k", 8 << 20), soon()));
+    let mut more = Box::pin(queue.push(put("k", 8 << 20), deadline()));
     assert!(futures::poll!(&mut more).is_pending());
     let others = push_all(&queue, [put("small", 1), sweep()]).await;
     assert_eq!(others.len(), 2, "there is room for others");
@@ -143,123 +147,123 @@ async fn a_full_line_of_large_writes_keeps_no_other_out() {
 /// However many large ones wait.
 #[tokio::test(start_paused = true)]
 async fn a_small_write_waits_for_one_large_entry_at_most() {
-    let queue = Queue::new();
+    let queue = ProposalQueue::new();
     let _large = push_all(&queue, vec![put("large", 2 << 20); 6]).await;
     drop(take(&queue));
     let _small = push(&queue, put("small", 1)).await;
     let taken = [(); 2].map(|()| lengths(&take(&queue)));
-    assert!(taken.iter().any(|group| group.iter().all(|length| *length < 100)), "{taken:?}");
+    assert!(taken.iter().any(|batch| batch.iter().all(|length| *length < 100)), "{taken:?}");
     // And no large one starves.
     for _ in 0..4 {
         let _small = push_all(&queue, [put("small", 1), put("small", 1)]).await;
         let both = [take(&queue), take(&queue)];
-        assert!(both.iter().any(|group| lengths(group).iter().any(|length| *length > 1 << 20)));
+        assert!(both.iter().any(|batch| lengths(batch).iter().any(|length| *length > 1 << 20)));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_write_whose_deadline_has_passed_is_not_proposed() {
-    let queue = Queue::new();
+    let queue = ProposalQueue::new();
     let late = queue.push(put("late", 1), Instant::now() + Duration::from_secs(1)).await.unwrap();
     let _in_time = push(&queue, put("in time", 2)).await;
     tokio::time::advance(Duration::from_secs(1)).await;
     assert_eq!(lengths(&take(&queue)), [put("in time", 2).bytes().len()]);
-    assert!(is_late(&late.await.unwrap()));
+    assert!(is_timed_out(&late.await.unwrap()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn deadlines_are_looked_at_while_nothing_is_taken() {
-    let queue = Queue::new();
-    let begun = Instant::now();
-    let mut waiting = Vec::new();
+async fn deadlines_expire_while_nothing_is_taken() {
+    let queue = ProposalQueue::new();
+    let started = Instant::now();
+    let mut queued = Vec::new();
     for seconds in [3, 1, 2] {
-        let deadline = begun + Duration::from_secs(seconds);
-        waiting.push(queue.push(put("k", 1), deadline).await.unwrap());
+        let deadline = started + Duration::from_secs(seconds);
+        queued.push(queue.push(put("k", 1), deadline).await.unwrap());
     }
-    assert_eq!(queue.next_look(), Some(begun + Duration::from_secs(1)));
+    assert_eq!(queue.next_check(), Some(started + Duration::from_secs(1)));
     tokio::time::advance(Duration::from_secs(1)).await;
     queue.expire(Instant::now(), None);
-    assert_eq!(queue.next_look(), Some(begun + Duration::from_secs(2)));
-    assert!(is_late(&waiting.remove(1).await.unwrap()));
+    assert_eq!(queue.next_check(), Some(started + Duration::from_secs(2)));
+    assert!(is_timed_out(&queued.remove(1).await.unwrap()));
     assert_eq!(take(&queue).len(), 2);
 }
 
 /// covers row 86
 #[tokio::test(start_paused = true)]
 async fn a_write_without_a_waiter_is_not_proposed() {
-    let queue = Queue::new();
+    let queue = ProposalQueue::new();
     drop(push(&queue, put("gone", 1)).await);
     assert!(take(&queue).is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_makes_its_callers_wait_until_there_is_room_or_until_their_deadline() {
-    let queue = Queue::new();
-    let answers = push_all(&queue, std::iter::repeat(put("k", 1 << 20))).await;
-    assert!((16..64).contains(&answers.len()), "{} MiB wait", answers.len());
+async fn push_to_a_full_queue_waits_for_capacity_or_the_deadline() {
+    let queue = ProposalQueue::new();
+    let receivers = push_all(&queue, std::iter::repeat(put("k", 1 << 20))).await;
+    assert!((16..64).contains(&receivers.len()), "{} MiB wait", receivers.len());
     let refused = queue.push(put("k", 1 << 20), Instant::now() + Duration::from_secs(1)).await;
-    assert!(is_late(&refused.unwrap_err()));
-    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), soon()));
+    assert!(is_timed_out(&refused.unwrap_err()));
+    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), deadline()));
     assert_eq!((taken.len(), pushed.is_ok()), (1, true));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_where_nothing_is_proposed_any_more_is_untouched() {
-    let queue = Queue::new();
-    let waits = push(&queue, put("a", 1)).await;
+async fn closed_queue_reports_commands_as_not_proposed() {
+    let queue = ProposalQueue::new();
+    let receiver = push(&queue, put("a", 1)).await;
     queue.close();
-    assert!(matches!(waits.await.unwrap(), Attempt::Untouched));
-    let refused = queue.push(put("b", 1), soon()).await;
-    assert!(matches!(refused, Err(Attempt::Untouched)));
+    assert!(matches!(receiver.await.unwrap(), ProposeAttempt::NotProposed));
+    let refused = queue.push(put("b", 1), deadline()).await;
+    assert!(matches!(refused, Err(ProposeAttempt::NotProposed)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_answer_says_what_is_known() {
-    let queue = Queue::new();
-    let waits = push(&queue, put("a", 1)).await;
-    let mut group = take(&queue);
-    group[0].answer.is_proposed();
-    drop(group);
+async fn dropped_responder_reports_an_unknown_outcome_once_proposed() {
+    let queue = ProposalQueue::new();
+    let receiver = push(&queue, put("a", 1)).await;
+    let mut batch = take(&queue);
+    batch[0].responder.mark_proposed();
+    drop(batch);
     let outcome = Outcome::Unknown;
-    let answer = waits.await.unwrap();
+    let result = receiver.await.unwrap();
     assert!(
-        matches!(&answer, Attempt::Over(Err(error)) if *error == ProposeError::NoLeader { outcome }),
-        "{answer:?}"
+        matches!(&result, ProposeAttempt::Done(Err(error)) if *error == ProposeError::NoLeader { outcome }),
+        "{result:?}"
     );
 }
 
 /// Small entries go one at a time, so that groups form; large ones overlap; below the level every write is an entry, and many overlap.
 #[tokio::test(start_paused = true)]
-async fn entries_overlap_when_that_is_worth_it() {
-    let mut flying = Flying::default();
-    let mut told = Vec::new();
-    let mut add = |flying: &mut Flying, bytes| {
-        let (to, from) = oneshot::channel();
-        flying.add(Vec::new(), bytes, 1, from);
-        told.push(to);
+async fn only_large_or_unbatched_entries_are_pipelined() {
+    let mut in_flight = InFlight::default();
+    let mut senders = Vec::new();
+    let mut add = |in_flight: &mut InFlight, bytes| {
+        let (sender, receiver) = oneshot::channel();
+        in_flight.add(Vec::new(), bytes, 1, receiver);
+        senders.push(sender);
     };
-    assert!(flying.has_room(true));
-    add(&mut flying, 100);
-    assert_eq!((flying.has_room(true), flying.has_room(false)), (false, true));
-    add(&mut flying, 1 << 20);
-    assert!(flying.has_room(true));
-    add(&mut flying, 1 << 20);
-    add(&mut flying, 1 << 20);
-    assert!(!flying.has_room(true), "four are under way");
+    assert!(in_flight.has_capacity(true));
+    add(&mut in_flight, 100);
+    assert_eq!((in_flight.has_capacity(true), in_flight.has_capacity(false)), (false, true));
+    add(&mut in_flight, 1 << 20);
+    assert!(in_flight.has_capacity(true));
+    add(&mut in_flight, 1 << 20);
+    add(&mut in_flight, 1 << 20);
+    assert!(!in_flight.has_capacity(true), "four are under way");
     for _ in 4..1024 {
-        assert!(flying.has_room(false));
-        add(&mut flying, 100);
+        assert!(in_flight.has_capacity(false));
+        add(&mut in_flight, 100);
     }
-    assert!(!flying.has_room(false));
+    assert!(!in_flight.has_capacity(false));
     // What may never be answered holds nothing back.
     let grace = Duration::from_secs(1);
-    assert_eq!(flying.look_at(Leadership::NONE, grace), Some(Instant::now() + grace));
-    assert!(flying.has_room(true));
+    assert_eq!(in_flight.update_leadership(Leadership::NONE, grace), Some(Instant::now() + grace));
+    assert!(in_flight.has_capacity(true));
 }
 
 #[test]
-fn what_needs_a_higher_level_is_not_proposed() {
-    assert_eq!(admit(Level(2), Level(2)), Ok(()));
-    let refused = admit(Level(3), Level(2)).unwrap_err().to_string();
+fn command_that_needs_a_higher_level_is_rejected() {
+    assert_eq!(require_level(Level(2), Level(2)), Ok(()));
+    let refused = require_level(Level(3), Level(2)).unwrap_err().to_string();
     assert!(refused.contains("needs feature level 3, and the shard is at level 2"), "{refused}");
 }

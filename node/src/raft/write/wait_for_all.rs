@@ -10,18 +10,18 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::{
-    peer::{Lane, Method},
+    peer::{Lane, RpcMethod},
     raft::{
         core::Core,
-        engine::encoding::{Body, WaitAnswer, WaitCall},
-        error::NotEverywhere,
+        engine::encoding::{RpcBody, WaitRequest, WaitResponse},
+        error::NotFullyApplied,
     },
 };
 
 /// How long a voter is left alone that could not be asked, or has just said no.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(crate) async fn wait_for_all(core: &Core, revision: u64, deadline: Instant) -> Result<(), NotEverywhere> {
+pub(crate) async fn wait_for_all(core: &Core, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
     let mut reached = BTreeSet::new();
     loop {
         // This member, too, whether it votes or not: once it has applied the write, its log has every change of the membership that
@@ -34,16 +34,16 @@ pub(crate) async fn wait_for_all(core: &Core, revision: u64, deadline: Instant) 
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(NotEverywhere {
+            return Err(NotFullyApplied {
                 missing: missing.len(),
                 voters: count,
             });
         }
-        let asked = missing
+        let waits = missing
             .into_iter()
             .map(async |member| (member, wait_on(core, member, revision, deadline).await));
-        let answers = join_all(asked).await;
-        reached.extend(answers.into_iter().filter_map(|(member, there)| there.then_some(member)));
+        let results = join_all(waits).await;
+        reached.extend(results.into_iter().filter_map(|(member, applied)| applied.then_some(member)));
     }
 }
 
@@ -56,21 +56,21 @@ async fn wait_on(core: &Core, member: u64, revision: u64, deadline: Instant) -> 
         let Some(peer) = core.address_of(member).filter(|_| core.voters().contains(&member)) else {
             return true;
         };
-        let patience = deadline.saturating_duration_since(Instant::now());
-        let call = WaitCall {
-            patience_ms: u32::try_from(patience.as_millis()).unwrap_or(u32::MAX),
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let request = WaitRequest {
+            timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
             revision,
         };
-        let answer = core
+        let result = core
             .transport
-            .call(&peer, Lane::Calls, Method::WaitApplied, call.encode(), deadline);
-        if answer
+            .call(&peer, Lane::Calls, RpcMethod::WaitApplied, request.encode(), deadline);
+        if result
             .await
-            .is_ok_and(|body| WaitAnswer::decode(body).is_ok_and(|there| there.applied))
+            .is_ok_and(|body| WaitResponse::decode(body).is_ok_and(|response| response.applied))
         {
             return true;
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + PAUSE)).await;
+        tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_INTERVAL)).await;
     }
     false
 }

@@ -30,8 +30,8 @@ pub(crate) trait Field: Sized + PartialEq {
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError>;
 
     /// Reads it into a place that is empty, or has what came before under the same number.
-    fn take_into(place: &mut Option<Self>, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
-        *place = Some(Self::take(wire, bytes)?);
+    fn take_into(slot: &mut Option<Self>, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
+        *slot = Some(Self::take(wire, bytes)?);
         Ok(())
     }
 }
@@ -51,14 +51,14 @@ pub(crate) trait Message: Sized + PartialEq {
 /// Where fields are written. Without bytes they are only counted: a length stands before what it is the length of.
 pub(crate) struct Output<'b> {
     bytes: Option<&'b mut Vec<u8>>,
-    counted: usize,
+    len: usize,
 }
 
 impl Output<'_> {
     fn count(write: impl Fn(&mut Output)) -> usize {
-        let mut output = Output { bytes: None, counted: 0 };
+        let mut output = Output { bytes: None, len: 0 };
         write(&mut output);
-        output.counted
+        output.len
     }
 
     /// The number of a field, and a number: its value, or the length of what follows.
@@ -68,14 +68,14 @@ impl Output<'_> {
                 encode_key(number, wire, bytes);
                 encode_varint(value, bytes);
             }
-            None => self.counted += key_len(number) + encoded_len_varint(value),
+            None => self.len += key_len(number) + encoded_len_varint(value),
         }
     }
 
     fn put_slice(&mut self, slice: &[u8]) {
         match &mut self.bytes {
             Some(bytes) => bytes.extend_from_slice(slice),
-            None => self.counted += slice.len(),
+            None => self.len += slice.len(),
         }
     }
 
@@ -85,7 +85,7 @@ impl Output<'_> {
         self.put_number(number, WireType::LengthDelimited, length as u64);
         match self.bytes {
             Some(_) => body(self),
-            None => self.counted += length,
+            None => self.len += length,
         }
     }
 }
@@ -97,7 +97,7 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
     bytes.put_u8(FORMAT);
     message.put_body(&mut Output {
         bytes: Some(&mut bytes),
-        counted: 0,
+        len: 0,
     });
     Bytes::from(bytes)
 }
@@ -110,10 +110,10 @@ pub(crate) fn decode<M: Message>(what: &'static str, bytes: &Bytes) -> Result<M,
     match bytes.first().copied() {
         Some(FORMAT) => M::take_body(&mut bytes.slice(1..), 0),
         None => Err(DecodeError::Truncated { field: what }),
-        Some(found) => Err(DecodeError::OtherFormat {
+        Some(found) => Err(DecodeError::UnsupportedFormat {
             what,
             found,
-            known: FORMAT,
+            supported: FORMAT,
         }),
     }
 }
@@ -217,10 +217,10 @@ impl<T: Field> Field for Vec<T> {
         Ok(vec![T::take(wire, bytes)?])
     }
 
-    fn take_into(place: &mut Option<Self>, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
-        match place {
+    fn take_into(slot: &mut Option<Self>, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
+        match slot {
             Some(items) => items.push(T::take(wire, bytes)?),
-            None => *place = Some(Self::take(wire, bytes)?),
+            None => *slot = Some(Self::take(wire, bytes)?),
         }
         Ok(())
     }
@@ -252,7 +252,7 @@ impl Field for u32 {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let value = u64::take(wire, bytes)?;
-        u32::try_from(value).map_err(|_| DecodeError::Unknown { field: "u32", value })
+        u32::try_from(value).map_err(|_| DecodeError::InvalidValue { field: "u32", value })
     }
 }
 
@@ -299,7 +299,7 @@ impl Message for String {
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
         let length = bytes.len() - left;
         let text = bytes.get(..length).and_then(|text| std::str::from_utf8(text).ok());
-        let text = text.ok_or(DecodeError::NotText { field: "a text" })?.to_owned();
+        let text = text.ok_or(DecodeError::InvalidUtf8 { field: "a text" })?.to_owned();
         bytes.advance(length);
         Ok(text)
     }
@@ -314,7 +314,7 @@ impl Message for u128 {
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
         match bytes.len() - left {
             16 => Ok(bytes.get_u128()),
-            length => Err(DecodeError::Unknown {
+            length => Err(DecodeError::InvalidValue {
                 field: "length of a hash",
                 value: length as u64,
             }),

@@ -8,7 +8,7 @@ use crate::state::list::List;
 use crate::state::record::metadata_bytes;
 use crate::state::refusal::Refusal;
 use crate::state::tenants::Tenant;
-use crate::state::usage::Standing;
+use crate::state::usage::QuotaUsage;
 
 /// Whether records of the tenant may be written.
 pub(crate) fn writable(tenant: &Tenant) -> Result<(), Refusal> {
@@ -42,7 +42,7 @@ pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(
         Condition::None => true,
         Condition::Present => current != 0,
         Condition::Absent => current == 0,
-        Condition::Revision(wanted) => current == wanted,
+        Condition::Revision(expected) => current == expected,
     };
     if holds {
         Ok(())
@@ -93,7 +93,7 @@ pub(crate) fn list(limits: &TenantLimits, list: &List) -> Result<(), Refusal> {
         let limit = limits.max_list_length;
         return Err(Refusal::ListTooLong { limit });
     }
-    if list.bytes > limits.max_value_size || list.length() > list::text_limit(limits) {
+    if list.bytes > limits.max_value_size || list.json_len() > list::text_limit(limits) {
         let limit = limits.max_value_size;
         return Err(Refusal::ValueTooLarge { limit });
     }
@@ -113,7 +113,7 @@ pub enum Ttl {
     Until(u64),
 }
 
-choice!("time to live", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(moment) });
+choice!("time to live", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_ms) });
 
 /// When a record is to expire. Always at least a second after the stamp: nothing is ever written expired, and no row of keyspace
 /// `ttl` is ever written before one that a sweep has passed.
@@ -121,42 +121,42 @@ pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Opt
     let ceiling = limits
         .ttl_max_ms
         .map_or(bounds::TTL_MAX_MS, |maximum| maximum.clamp(bounds::TTL_MIN_MS, bounds::TTL_MAX_MS));
-    let length = match ttl {
+    let duration_ms = match ttl {
         Ttl::Default => match limits.ttl_default_ms.or(limits.ttl_max_ms) {
             None => return Ok(None),
-            Some(length) => length.clamp(bounds::TTL_MIN_MS, ceiling),
+            Some(duration_ms) => duration_ms.clamp(bounds::TTL_MIN_MS, ceiling),
         },
         Ttl::Never => match limits.ttl_max_ms {
             None => return Ok(None),
             Some(_) => return Err(Refusal::TtlAboveMaximum { limit_ms: ceiling }),
         },
-        Ttl::For(length) => length,
-        Ttl::Until(moment) => moment.saturating_sub(now_ms),
+        Ttl::For(duration_ms) => duration_ms,
+        Ttl::Until(at_ms) => at_ms.saturating_sub(now_ms),
     };
-    if length < bounds::TTL_MIN_MS {
+    if duration_ms < bounds::TTL_MIN_MS {
         return Err(Refusal::TtlTooShort);
     }
-    if length > ceiling {
+    if duration_ms > ceiling {
         return Err(Refusal::TtlAboveMaximum { limit_ms: ceiling });
     }
-    Ok(Some(now_ms.saturating_add(length)))
+    Ok(Some(now_ms.saturating_add(duration_ms)))
 }
 
 /// The row that a write replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Replaced {
+pub(crate) struct ReplacedRow {
     /// What it is charged.
     pub(crate) charge: u64,
     /// Whether its record is visible still.
     pub(crate) live: bool,
 }
 
-impl Standing {
+impl QuotaUsage {
     /// The same when a record is gone.
-    pub(super) fn without(self, gone: Replaced) -> Self {
-        let (keys, expired) = if gone.live { (1, 0) } else { (0, 1) };
-        Standing {
-            bytes: self.bytes.saturating_sub(gone.charge),
+    pub(super) fn without(self, removed: ReplacedRow) -> Self {
+        let (keys, expired) = if removed.live { (1, 0) } else { (0, 1) };
+        QuotaUsage {
+            bytes: self.bytes.saturating_sub(removed.charge),
             keys: self.keys.saturating_sub(keys),
             expired: self.expired.saturating_sub(expired),
             ..self
@@ -170,11 +170,11 @@ pub(crate) fn may_ever_fit(limits: &TenantLimits, charge: u64) -> bool {
 }
 
 /// Refused is only what is over a quota *and* larger than before: a tenant whose quota was lowered may still shrink.
-pub(crate) fn quota(limits: &TenantLimits, has: Standing, replaced: Option<Replaced>, charge: u64) -> Result<(), Refusal> {
-    let keys = if !replaced.is_some_and(|replaced| replaced.live) && has.keys >= limits.quota_keys {
+pub(crate) fn quota(limits: &TenantLimits, usage: QuotaUsage, replaced: Option<ReplacedRow>, charge: u64) -> Result<(), Refusal> {
+    let keys = if !replaced.is_some_and(|replaced| replaced.live) && usage.keys >= limits.quota_keys {
         Err(Refusal::KeyCountExceeded {
             limit: limits.quota_keys,
-            expired_waiting: has.counting || has.hiding,
+            sweep_pending: usage.has_uncounted || usage.has_hidden,
         })
     } else {
         Ok(())
@@ -184,15 +184,15 @@ pub(crate) fn quota(limits: &TenantLimits, has: Standing, replaced: Option<Repla
         keys.clone()?;
     }
     let old = replaced.map_or(0, |replaced| replaced.charge);
-    let wanted = has.bytes.saturating_sub(old).saturating_add(charge);
-    if wanted > limits.quota_storage && wanted > has.bytes {
+    let required = usage.bytes.saturating_sub(old).saturating_add(charge);
+    if required > limits.quota_storage && required > usage.bytes {
         // This key's own expired row is given back by the write itself: sweeping it would gain nothing.
-        let own = u64::from(replaced.is_some_and(|replaced| !replaced.live));
+        let own_expired = u64::from(replaced.is_some_and(|replaced| !replaced.live));
         return Err(Refusal::StorageQuotaExceeded {
             limit: limits.quota_storage,
-            used: has.bytes,
-            wanted,
-            expired_waiting: has.expired > own || has.counting || has.hiding,
+            used: usage.bytes,
+            required,
+            sweep_pending: usage.expired > own_expired || usage.has_uncounted || usage.has_hidden,
         });
     }
     keys

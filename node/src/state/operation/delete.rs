@@ -1,11 +1,11 @@
 //! Deletes one record.
 
 use super::checks::Condition;
-use super::place::Place;
+use super::key_slot::KeySlot;
+use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::draft::Draft;
-use crate::state::moment::Moment;
-use crate::state::refusal::Stop;
+use crate::state::op_time::OpTime;
+use crate::state::refusal::ApplyError;
 use crate::state::tenants::Tenant;
 
 /// Deletes one record, if it is there.
@@ -21,19 +21,19 @@ message!(Delete { 1 = key, 2 = condition });
 
 /// A record that is absent now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Deletion {
+pub struct DeleteResult {
     /// The revision that this took; none when there was nothing to delete.
     pub revision: Option<u64>,
 }
 
-message!(Deletion { 1 = revision });
+message!(DeleteResult { 1 = revision });
 
 impl Delete {
     /// A record that is absent or expired is no change that a reader sees: it takes no revision.
-    pub(super) fn apply(self, draft: &mut Draft, moment: Moment, tenant: &Tenant) -> Result<Deletion, Stop> {
-        let place = Place::look(draft, moment, tenant, self.key)?;
-        place.check(self.condition)?;
-        let revision = place.delete(draft)?;
-        Ok(Deletion { revision })
+    pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<DeleteResult, ApplyError> {
+        let slot = KeySlot::load(batch, time, tenant, self.key)?;
+        slot.check(self.condition)?;
+        let revision = slot.delete(batch)?;
+        Ok(DeleteResult { revision })
     }
 }

@@ -4,15 +4,15 @@ use bytes::Bytes;
 
 use super::{
     checks::{Condition, Ttl},
-    listed::Listed,
-    place::Place,
+    key_slot::KeySlot,
+    list_result::ListResult,
 };
+use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::draft::Draft;
-use crate::state::list::End;
-use crate::state::moment::Moment;
-use crate::state::record::{Header, ValuePlace};
-use crate::state::refusal::{Refusal, Stop};
+use crate::state::list::ListEnd;
+use crate::state::op_time::OpTime;
+use crate::state::record::{Header, ValueLocation};
+use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
 /// Takes elements off a list, one after the other, as long as there are some. A list that is empty then is still there.
@@ -23,7 +23,7 @@ pub struct Pop {
     /// How many at most.
     pub count: u32,
     /// Where.
-    pub end: End,
+    pub end: ListEnd,
     /// How long it lives; the default = as it does now.
     pub ttl: Ttl,
     /// What must hold before.
@@ -40,41 +40,41 @@ message!(Pop {
 
 impl Pop {
     /// Elements that one operation takes at most: each may be a row to read.
-    pub const MOST: u32 = 1_000;
+    pub const MAX_COUNT: u32 = 1_000;
 
     /// One that finds nothing to take and is given no other end is no change: it takes no revision.
-    pub(super) fn apply(self, draft: &mut Draft, moment: Moment, tenant: &Tenant) -> Result<Listed, Stop> {
-        let place = Place::look(draft, moment, tenant, self.key)?;
-        place.check(self.condition)?;
-        let Some(live) = place.live() else {
+    pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<ListResult, ApplyError> {
+        let slot = KeySlot::load(batch, time, tenant, self.key)?;
+        slot.check(self.condition)?;
+        let Some(live) = slot.live() else {
             return Err(Refusal::KeyNotFound.into());
         };
-        let ValuePlace::List(list) = &live.value else {
+        let ValueLocation::List(list) = &live.value else {
             return Err(Refusal::KindMismatch { found: live.kind }.into());
         };
         if list.count == 0 && self.ttl == Ttl::Default {
-            return Ok(Listed::of(Header::clone(live), Bytes::new(), false));
+            return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
         }
-        let (old, beside) = (list.clone(), (live.kind, live.content_type.clone(), live.metadata.clone()));
-        let expires_at_ms = place.expiry(self.ttl)?;
-        let count = self.count.min(Pop::MOST);
-        let room = draft.may_take(count)?;
-        let (edited, taken) = draft.edit_list(tenant.id, old, |edit| {
-            let mut taken = Vec::new();
+        let (old, attrs) = (list.clone(), (live.kind, live.content_type.clone(), live.metadata.clone()));
+        let expires_at_ms = slot.expiry(self.ttl)?;
+        let count = self.count.min(Pop::MAX_COUNT);
+        let budget = batch.charge_pop(count)?;
+        let (edited, popped) = batch.edit_list(tenant.id, old, |edit| {
+            let mut popped = Vec::new();
             for _ in 0..count {
                 let Some(element) = edit.pop(self.end)? else { break };
-                if taken.len() as u64 > room {
+                if popped.len() as u64 > budget {
                     break;
                 }
-                if !taken.is_empty() {
-                    taken.push(b',');
+                if !popped.is_empty() {
+                    popped.push(b',');
                 }
-                taken.extend_from_slice(&element);
+                popped.extend_from_slice(&element);
             }
-            Ok(taken)
+            Ok(popped)
         })?;
-        draft.note_taken(taken.len() as u64)?;
-        let header = place.write_list(draft, edited, beside, expires_at_ms)?;
-        Ok(Listed::of(header, taken.into(), true))
+        batch.charge_popped(popped.len() as u64)?;
+        let header = slot.write_list(batch, edited, attrs, expires_at_ms)?;
+        Ok(ListResult::new(header, popped.into(), true))
     }
 }

@@ -3,17 +3,17 @@
 use bytes::Bytes;
 
 use super::{
-    checks::{self, Condition, Replaced, Ttl},
-    place::{Content, Place, Written},
+    checks::{self, Condition, ReplacedRow, Ttl},
+    key_slot::{Content, KeySlot, PutResult},
 };
 use crate::{
     state::{
+        batch::Batch,
         codec::numbered::message,
-        draft::Draft,
         list,
-        moment::Moment,
+        op_time::OpTime,
         record::{Kind, charge},
-        refusal::{Refusal, Stop},
+        refusal::{ApplyError, Refusal},
         tenants::Tenant,
         view::View,
     },
@@ -50,49 +50,49 @@ message!(Put {
 });
 
 impl Put {
-    pub(super) fn apply(self, draft: &mut Draft, moment: Moment, tenant: &Tenant) -> Result<Written, Stop> {
+    pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<PutResult, ApplyError> {
         let limits = &tenant.config.limits;
         checks::sizes(limits, &self.key, &self.metadata)?;
         checks::value_size(limits, self.kind == Kind::List, self.value.len())?;
-        let expires_at_ms = checks::expiry(self.ttl, moment.now_ms, limits)?;
-        let place = Place::look(draft, moment, tenant, self.key)?;
-        place.check(self.condition)?;
+        let expires_at_ms = checks::expiry(self.ttl, time.now_ms, limits)?;
+        let slot = KeySlot::load(batch, time, tenant, self.key)?;
+        slot.check(self.condition)?;
         let content = Content {
             value: self.value,
             kind: self.kind,
             content_type: self.content_type,
             metadata: self.metadata,
         };
-        place.write(draft, content, expires_at_ms)
+        slot.write(batch, content, expires_at_ms)
     }
 
     /// What the state machine would say of the tenant's quotas at this moment. Blocks.
     ///
     /// # Errors
     /// The refusal; those of the store.
-    pub(crate) fn look_at_quota(&self, view: &View, tenant: &Tenant, now_ms: u64) -> Result<Result<(), Refusal>, StoreError> {
+    pub(crate) fn precheck_quota(&self, view: &View, tenant: &Tenant, now_ms: u64) -> Result<Result<(), Refusal>, StoreError> {
         // What has expired in the log stays expired.
-        let now_ms = now_ms.max(view.stamp_ms());
-        let mut standing = view.standing_at(tenant.id, now_ms)?;
+        let now_ms = now_ms.max(view.clock_ms());
+        let mut usage = view.quota_usage_at(tenant.id, now_ms)?;
         let mut replaced = None;
-        if let Some(stored) = view.stored(tenant.id, &self.key)? {
-            let found = Replaced {
+        if let Some(stored) = view.raw_header(tenant.id, &self.key)? {
+            let existing = ReplacedRow {
                 charge: stored.charge(&self.key),
                 live: !stored.is_expired(now_ms),
             };
             // What a range delete hides is removed before the write is judged.
             if view.is_hidden(tenant.id, &self.key, &stored) {
-                standing = standing.without(found);
+                usage = usage.without(existing);
             } else {
-                replaced = Some(found);
+                replaced = Some(existing);
             }
         }
-        Ok(checks::quota(&tenant.config.limits, standing, replaced, self.charge()))
+        Ok(checks::quota(&tenant.config.limits, usage, replaced, self.charge()))
     }
 
     /// What the record counts against its tenant's quota.
     pub(crate) fn charge(&self) -> u64 {
-        let of_list = (self.kind == Kind::List).then(|| list::charge(&self.value)).flatten();
-        charge(&self.key, of_list.unwrap_or(self.value.len() as u64), &self.metadata)
+        let list_charge = (self.kind == Kind::List).then(|| list::charge(&self.value)).flatten();
+        charge(&self.key, list_charge.unwrap_or(self.value.len() as u64), &self.metadata)
     }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{
     checks::{self, Condition, Ttl},
-    place::{Content, Place, Written},
+    key_slot::{Content, KeySlot, PutResult},
 };
+use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::draft::Draft;
-use crate::state::moment::Moment;
+use crate::state::op_time::OpTime;
 use crate::state::record::{Kind, charge};
-use crate::state::refusal::{Refusal, Stop};
+use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
 /// Changes a record; refused where there is none.
@@ -63,25 +63,25 @@ impl Update {
         )
     }
 
-    pub(super) fn apply(self, draft: &mut Draft, moment: Moment, tenant: &Tenant) -> Result<Written, Stop> {
+    pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<PutResult, ApplyError> {
         let limits = &tenant.config.limits;
         // Names that it takes away count, too: each is looked for.
         checks::metadata_size(limits, &self.metadata)?;
-        let place = Place::look(draft, moment, tenant, self.key)?;
-        place.check(self.condition)?;
-        let Some(live) = place.live() else {
+        let slot = KeySlot::load(batch, time, tenant, self.key)?;
+        slot.check(self.condition)?;
+        let Some(live) = slot.live() else {
             return Err(Refusal::KeyNotFound.into());
         };
-        let metadata = merged(&live.metadata, self.metadata);
+        let metadata = merge_metadata(&live.metadata, self.metadata);
         checks::metadata_size(limits, &metadata)?;
-        let expires_at_ms = place.expiry(self.ttl)?;
+        let expires_at_ms = slot.expiry(self.ttl)?;
         let Some(NewValue {
             value,
             kinds,
             content_type,
         }) = self.value
         else {
-            return place.rewrite(draft, metadata, expires_at_ms);
+            return slot.update_header(batch, metadata, expires_at_ms);
         };
         checks::value_size(limits, live.kind == Kind::List, value.len())?;
         if !kinds.contains(&live.kind) {
@@ -93,19 +93,19 @@ impl Update {
             content_type: content_type.or_else(|| live.content_type.clone()),
             metadata,
         };
-        place.write(draft, content, expires_at_ms)
+        slot.write(batch, content, expires_at_ms)
     }
 }
 
 /// The old metadata with the new in its place, sorted.
-fn merged(old: &[(String, String)], new: Vec<(String, String)>) -> Vec<(String, String)> {
-    let mut all: BTreeMap<String, String> = old.iter().cloned().collect();
+fn merge_metadata(old: &[(String, String)], new: Vec<(String, String)>) -> Vec<(String, String)> {
+    let mut merged: BTreeMap<String, String> = old.iter().cloned().collect();
     for (name, value) in new {
         if value.is_empty() {
-            all.remove(&name);
+            merged.remove(&name);
         } else {
-            all.insert(name, value);
+            merged.insert(name, value);
         }
     }
-    all.into_iter().collect()
+    merged.into_iter().collect()
 }

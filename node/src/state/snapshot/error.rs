@@ -8,32 +8,32 @@ use crate::storage::StoreError;
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The bytes are not what a member of this version sends.
-    #[error("the snapshot is refused at byte {at}: {reason}")]
+    #[error("the snapshot is refused at byte {offset}: {reason}")]
     Refused {
         /// How many bytes of it came before.
-        at: u64,
+        offset: u64,
         /// What was found.
         reason: String,
     },
     /// Its rows are of a newer program.
-    #[error("the snapshot has rows of format {found}, this program knows up to {known}: start a newer kvnode")]
+    #[error("the snapshot has rows of format {found}, this program knows up to {supported}: start a newer kvnode")]
     NewerFormat {
         /// What was found.
         found: u64,
         /// The newest known.
-        known: u64,
+        supported: u64,
     },
     /// Its rows are of a program from before formats could grow.
-    #[error("the snapshot has rows of format {found}, this program reads {known}: upgrade the sender")]
+    #[error("the snapshot has rows of format {found}, this program reads {supported}: upgrade the sender")]
     OlderFormat {
         /// What was found.
         found: u64,
         /// What is read.
-        known: u64,
+        supported: u64,
     },
     /// It is of another cluster or shard.
     #[error("the snapshot is of cluster {found} shard {found_shard}, this member of cluster {own} shard {own_shard}")]
-    Foreign {
+    WrongOrigin {
         /// Whose it is.
         found: ClusterId,
         /// Of which shard.

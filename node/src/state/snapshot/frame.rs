@@ -3,9 +3,9 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kvfleet_identity::ClusterId;
 
-use super::heading::{Heading, Origin};
+use super::header::{Origin, SnapshotHeader};
 use crate::{
-    state::{level::Level, meta::Applied},
+    state::{level::Level, meta::EntryId},
     storage::{FORMAT as ROWS_FORMAT, Keyspace, Row},
 };
 
@@ -18,12 +18,12 @@ const BEGIN: u8 = 1;
 const ROWS: u8 = 2;
 const END: u8 = 3;
 /// Kind, length and checksum.
-const AROUND: usize = 9;
+const OVERHEAD_BYTES: usize = 9;
 /// Keyspace and number of rows: what stands before the rows in their frame's body.
-pub(super) const ROWS_HEAD: usize = 5;
+pub(super) const ROWS_HEADER_BYTES: usize = 5;
 
 /// Rows per section, in order.
-pub(super) type Counts = Vec<(Keyspace, u64)>;
+pub(super) type RowCounts = Vec<(Keyspace, u64)>;
 
 /// A frame that has been read.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,20 +33,20 @@ pub(super) enum Frame {
         rows_format: u64,
         /// What comes, in order.
         sections: Vec<Keyspace>,
-        heading: Heading,
+        header: SnapshotHeader,
     },
     Rows {
         keyspace: Keyspace,
         rows: Vec<Row>,
     },
     End {
-        counts: Counts,
+        counts: RowCounts,
         digest: u128,
     },
 }
 
 fn seal(kind: u8, body: &[u8]) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(AROUND + body.len());
+    let mut bytes = BytesMut::with_capacity(OVERHEAD_BYTES + body.len());
     bytes.put_u8(kind);
     bytes.put_u32(u32::try_from(body.len()).expect("a frame has about a mebibyte, or one record"));
     bytes.put_slice(body);
@@ -55,26 +55,26 @@ fn seal(kind: u8, body: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-fn put_applied(body: &mut BytesMut, applied: Applied) {
+fn put_entry_id(body: &mut BytesMut, applied: EntryId) {
     body.put_u64(applied.term);
     body.put_u64(applied.index);
 }
 
 /// The body of the first frame, and the frame.
-pub(super) fn begin(origin: Origin, sections: &[Keyspace], heading: &Heading) -> (Bytes, Bytes) {
+pub(super) fn begin(origin: Origin, sections: &[Keyspace], header: &SnapshotHeader) -> (Bytes, Bytes) {
     let mut body = BytesMut::new();
     body.put_slice(MAGIC);
     body.put_u16(FORMAT);
     body.put_u64(ROWS_FORMAT);
-    body.put_u32(heading.level.0);
+    body.put_u32(header.level.0);
     body.put_slice(origin.cluster.as_bytes());
     body.put_u32(origin.shard);
-    put_applied(&mut body, heading.applied);
+    put_entry_id(&mut body, header.applied);
     body.put_u8(u8::try_from(sections.len()).expect("codes are bytes"));
     sections.iter().for_each(|section| body.put_u8(section.code()));
-    body.put_u8(u8::from(heading.membership.is_some()));
-    if let Some((at, membership)) = &heading.membership {
-        put_applied(&mut body, *at);
+    body.put_u8(u8::from(header.membership.is_some()));
+    if let Some((id, membership)) = &header.membership {
+        put_entry_id(&mut body, *id);
         body.put_slice(membership);
     }
     let body = body.freeze();
@@ -83,15 +83,15 @@ pub(super) fn begin(origin: Origin, sections: &[Keyspace], heading: &Heading) ->
 }
 
 /// Rows that are being gathered for one frame.
-pub(super) struct Gathered {
+pub(super) struct RowsBuilder {
     keyspace: Keyspace,
     rows: u32,
     bytes: BytesMut,
 }
 
-impl Gathered {
+impl RowsBuilder {
     pub(super) fn new(keyspace: Keyspace) -> Self {
-        Gathered {
+        RowsBuilder {
             keyspace,
             rows: 0,
             bytes: BytesMut::new(),
@@ -116,7 +116,7 @@ impl Gathered {
     }
 
     pub(super) fn seal(self) -> Bytes {
-        let mut body = BytesMut::with_capacity(ROWS_HEAD + self.bytes.len());
+        let mut body = BytesMut::with_capacity(ROWS_HEADER_BYTES + self.bytes.len());
         body.put_u8(self.keyspace.code());
         body.put_u32(self.rows);
         body.put_slice(&self.bytes);
@@ -124,7 +124,7 @@ impl Gathered {
     }
 }
 
-pub(super) fn end(counts: &Counts, digest: u128) -> Bytes {
+pub(super) fn end(counts: &RowCounts, digest: u128) -> Bytes {
     let mut body = BytesMut::new();
     body.put_u8(u8::try_from(counts.len()).expect("codes are bytes"));
     for (section, rows) in counts {
@@ -136,50 +136,50 @@ pub(super) fn end(counts: &Counts, digest: u128) -> Bytes {
 }
 
 /// Why bytes are no frame; the caller knows where in the stream they stand.
-pub(super) struct Unread(pub(super) String);
+pub(super) struct FrameError(pub(super) String);
 
-impl From<bytes::TryGetError> for Unread {
+impl From<bytes::TryGetError> for FrameError {
     fn from(_: bytes::TryGetError) -> Self {
-        Unread("the frame ends too early".to_owned())
+        FrameError("the frame ends too early".to_owned())
     }
 }
 
-fn reason<T>(reason: impl Into<String>) -> Result<T, Unread> {
-    Err(Unread(reason.into()))
+fn invalid<T>(reason: impl Into<String>) -> Result<T, FrameError> {
+    Err(FrameError(reason.into()))
 }
 
 /// Reads one frame, which must be all of `bytes`, and answers its body too. What is allocated follows the bytes that are there, not what they claim.
-pub(super) fn read(bytes: &Bytes) -> Result<(Frame, Bytes), Unread> {
-    let Some(checked) = bytes.len().checked_sub(4) else {
-        return reason("a frame of less than four bytes");
+pub(super) fn read(bytes: &Bytes) -> Result<(Frame, Bytes), FrameError> {
+    let Some(checked_len) = bytes.len().checked_sub(4) else {
+        return invalid("a frame of less than four bytes");
     };
-    let (mut frame, mut checksum) = (bytes.slice(..checked), bytes.slice(checked..));
-    let (found, stored) = (crc32c::crc32c(&frame), checksum.try_get_u32()?);
-    if found != stored {
-        return reason(format!("a frame's checksum is {stored:08x}, and its bytes give {found:08x}"));
+    let (mut frame, mut checksum) = (bytes.slice(..checked_len), bytes.slice(checked_len..));
+    let (computed, stored) = (crc32c::crc32c(&frame), checksum.try_get_u32()?);
+    if computed != stored {
+        return invalid(format!("a frame's checksum is {stored:08x}, and its bytes give {computed:08x}"));
     }
     let (kind, length) = (frame.try_get_u8()?, frame.try_get_u32()?);
     if length as usize != frame.len() {
-        return reason(format!("a frame of {} bytes says that it has {length}", frame.len()));
+        return invalid(format!("a frame of {} bytes says that it has {length}", frame.len()));
     }
     let body = frame.clone();
     let frame = match kind {
         BEGIN => read_begin(frame)?,
         ROWS => read_rows(frame)?,
         END => read_end(frame)?,
-        _ => return reason(format!("a frame of kind {kind}: run versions that follow each other")),
+        _ => return invalid(format!("a frame of kind {kind}: run versions that follow each other")),
     };
     Ok((frame, body))
 }
 
-fn read_begin(mut body: Bytes) -> Result<Frame, Unread> {
+fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
     if !body.starts_with(MAGIC) {
-        return reason("it does not begin as a snapshot");
+        return invalid("it does not begin as a snapshot");
     }
     body.advance(MAGIC.len());
     let format = body.try_get_u16()?;
     if format != FORMAT {
-        return reason(format!(
+        return invalid(format!(
             "snapshot format {format}, and this version reads {FORMAT}: run versions that follow each other"
         ));
     }
@@ -188,19 +188,19 @@ fn read_begin(mut body: Bytes) -> Result<Frame, Unread> {
     let mut cluster = [0; 16];
     body.try_copy_to_slice(&mut cluster)?;
     let shard = body.try_get_u32()?;
-    let applied = read_applied(&mut body)?;
+    let applied = read_entry_id(&mut body)?;
     let mut sections = Vec::new();
     for _ in 0..body.try_get_u8()? {
         let section = read_section(&mut body)?;
         if sections.last().is_some_and(|last| *last >= section) {
-            return reason("its sections are not in order");
+            return invalid("its sections are not in order");
         }
         sections.push(section);
     }
     let membership = match body.try_get_u8()? {
         0 if body.is_empty() => None,
-        1 => Some((read_applied(&mut body)?, body)),
-        flag => return reason(format!("a membership flag of {flag}")),
+        1 => Some((read_entry_id(&mut body)?, body)),
+        flag => return invalid(format!("a membership flag of {flag}")),
     };
     Ok(Frame::Begin {
         origin: Origin {
@@ -208,7 +208,7 @@ fn read_begin(mut body: Bytes) -> Result<Frame, Unread> {
             shard,
         },
         rows_format,
-        heading: Heading {
+        header: SnapshotHeader {
             applied,
             level,
             membership,
@@ -218,46 +218,46 @@ fn read_begin(mut body: Bytes) -> Result<Frame, Unread> {
 }
 
 /// A code that is not known here was given by a newer program, and what follows it means something.
-fn read_section(body: &mut Bytes) -> Result<Keyspace, Unread> {
+fn read_section(body: &mut Bytes) -> Result<Keyspace, FrameError> {
     let code = body.try_get_u8()?;
-    match Keyspace::of_code(code) {
+    match Keyspace::from_code(code) {
         Some(section) => Ok(section),
-        None => reason(format!("section {code} is of a newer program: upgrade this member")),
+        None => invalid(format!("section {code} is of a newer program: upgrade this member")),
     }
 }
 
-fn read_applied(body: &mut Bytes) -> Result<Applied, Unread> {
-    Ok(Applied {
+fn read_entry_id(body: &mut Bytes) -> Result<EntryId, FrameError> {
+    Ok(EntryId {
         term: body.try_get_u64()?,
         index: body.try_get_u64()?,
     })
 }
 
-fn read_rows(mut body: Bytes) -> Result<Frame, Unread> {
+fn read_rows(mut body: Bytes) -> Result<Frame, FrameError> {
     let keyspace = read_section(&mut body)?;
     let count = body.try_get_u32()?;
     let mut rows = Vec::new();
     for _ in 0..count {
         let (key, value) = (usize::from(body.try_get_u16()?), body.try_get_u32()? as usize);
         if body.len() < key.saturating_add(value) {
-            return reason("a row is longer than its frame");
+            return invalid("a row is longer than its frame");
         }
         rows.push((body.split_to(key), body.split_to(value)));
     }
     if !body.is_empty() {
-        return reason(format!("{} bytes are left over behind the rows", body.len()));
+        return invalid(format!("{} bytes are left over behind the rows", body.len()));
     }
     Ok(Frame::Rows { keyspace, rows })
 }
 
-fn read_end(mut body: Bytes) -> Result<Frame, Unread> {
-    let mut counts = Counts::new();
+fn read_end(mut body: Bytes) -> Result<Frame, FrameError> {
+    let mut counts = RowCounts::new();
     for _ in 0..body.try_get_u8()? {
         counts.push((read_section(&mut body)?, body.try_get_u64()?));
     }
     let digest = body.try_get_u128()?;
     if !body.is_empty() {
-        return reason(format!("{} bytes are left over behind the digest", body.len()));
+        return invalid(format!("{} bytes are left over behind the digest", body.len()));
     }
     Ok(Frame::End { counts, digest })
 }
@@ -272,8 +272,8 @@ mod tests {
         shard: 3,
     };
 
-    fn applied(index: u64) -> Applied {
-        Applied { term: 5, index }
+    fn applied(index: u64) -> EntryId {
+        EntryId { term: 5, index }
     }
 
     fn sealed(kind: u8, body: &[u8]) -> Vec<u8> {
@@ -290,8 +290,8 @@ mod tests {
 
     /// Golden bytes: members of two versions send them to each other.
     #[test]
-    fn the_bytes_of_the_frames_stay() {
-        let heading = Heading {
+    fn frame_encoding_is_stable() {
+        let header = SnapshotHeader {
             applied: applied(9),
             level: Level(2),
             membership: Some((applied(4), Bytes::from_static(b"members"))),
@@ -307,20 +307,20 @@ mod tests {
         body.extend(b"members");
         let golden = sealed(1, &body);
         let sections = vec![Keyspace::Meta, Keyspace::Records, Keyspace::Values];
-        assert_eq!(begin(ORIGIN, &sections, &heading).1, golden);
+        assert_eq!(begin(ORIGIN, &sections, &header).1, golden);
         let frame = Frame::Begin {
             origin: ORIGIN,
             rows_format: 2,
             sections,
-            heading,
+            header,
         };
         assert_eq!(parsed(golden), frame);
 
-        let mut gathered = Gathered::new(Keyspace::Records);
-        gathered.push(b"key", b"value");
-        gathered.push(b"l", b"");
+        let mut builder = RowsBuilder::new(Keyspace::Records);
+        builder.push(b"key", b"value");
+        builder.push(b"l", b"");
         let golden = sealed(2, b"\x03\0\0\0\x02\0\x03\0\0\0\x05keyvalue\0\x01\0\0\0\0l");
-        assert_eq!(gathered.seal(), golden);
+        assert_eq!(builder.seal(), golden);
         let row = |key: &'static [u8], value: &'static [u8]| (Bytes::from_static(key), Bytes::from_static(value));
         let frame = Frame::Rows {
             keyspace: Keyspace::Records,
@@ -339,7 +339,7 @@ mod tests {
 
     /// The checksum is right in all of these: a sender of another version, or one that is wrong.
     #[test]
-    fn frames_that_make_no_sense_are_refused() {
+    fn malformed_frames_are_refused() {
         for (kind, body, reason) in [
             (9, b"".as_slice(), "a frame of kind 9"),
             (1, b"nothing", "does not begin as a snapshot"),
@@ -352,7 +352,7 @@ mod tests {
             (2, b"\x03\0\0\0\0left", "4 bytes are left over"),
             (3, b"\0", "ends too early"),
         ] {
-            let Err(Unread(found)) = read(&Bytes::from(sealed(kind, body))) else {
+            let Err(FrameError(found)) = read(&Bytes::from(sealed(kind, body))) else {
                 panic!("{reason}: it was read");
             };
             assert!(found.contains(reason), "{found}");

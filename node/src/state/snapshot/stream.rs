@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::{
     error::SnapshotError,
-    frame::{self, Counts, Gathered},
-    heading::{Heading, Origin},
+    frame::{self, RowCounts, RowsBuilder},
+    header::{Origin, SnapshotHeader},
 };
 use crate::{
     state::{digest::Digest, record::Header, view::View},
@@ -16,45 +16,45 @@ use crate::{
 };
 
 /// A frame is closed when its rows have this many bytes.
-const FRAME_BYTES: usize = 1 << 20;
+const TARGET_FRAME_BYTES: usize = 1 << 20;
 
 /// The frames of a view, in order. Before the last one it is known that the rows are those that were written: damage is not passed on.
-pub struct Frames {
+pub struct SnapshotStream {
     view: Arc<View>,
     origin: Origin,
     step: Step,
     hasher: Box<Xxh3>,
-    counts: Counts,
+    counts: RowCounts,
     /// Of the rows, as the state counts them.
-    sum: Digest,
+    row_digest: Digest,
     /// What is left of the section.
     rows: Option<Rows>,
     /// What large values must be.
-    values: Values,
+    values: ValueVerifier,
 }
 
 enum Step {
     Begin,
     Section(usize),
     End,
-    Over,
+    Done,
 }
 
-impl Frames {
+impl SnapshotStream {
     /// # Errors
     /// [`SnapshotError::Store`] when nothing was ever applied: there is no state then.
     pub fn new(view: Arc<View>, origin: Origin) -> Result<Self, SnapshotError> {
         if view.applied().is_none() {
             return Err(StoreError::Closed.into());
         }
-        Ok(Frames {
+        Ok(SnapshotStream {
             origin,
             step: Step::Begin,
             hasher: Box::new(Xxh3::new()),
             counts: sections(&view)?.into_iter().map(|section| (section, 0)).collect(),
-            sum: Digest::default(),
+            row_digest: Digest::default(),
             rows: None,
-            values: Values(view.rows(Keyspace::Records)),
+            values: ValueVerifier(view.rows(Keyspace::Records)),
             view,
         })
     }
@@ -66,71 +66,71 @@ impl Frames {
                     self.step = Step::Section(0);
                     return Ok(Some(self.begin()?));
                 }
-                Step::Section(at) => match self.counts.get(at).map(|(section, _)| *section) {
+                Step::Section(index) => match self.counts.get(index).map(|(section, _)| *section) {
                     Some(section) => {
-                        if let Some(frame) = self.gather(at, section)? {
+                        if let Some(frame) = self.next_rows_frame(index, section)? {
                             return Ok(Some(frame));
                         }
-                        self.step = Step::Section(at + 1);
+                        self.step = Step::Section(index + 1);
                     }
                     None => self.step = Step::End,
                 },
                 Step::End => {
-                    self.step = Step::Over;
-                    self.view.compare(self.sum)?;
-                    self.values.end()?;
+                    self.step = Step::Done;
+                    self.view.verify_digest(self.row_digest)?;
+                    self.values.finish()?;
                     return Ok(Some(frame::end(&self.counts, self.hasher.digest128())));
                 }
-                Step::Over => return Ok(None),
+                Step::Done => return Ok(None),
             }
         }
     }
 
     fn begin(&mut self) -> Result<Bytes, SnapshotError> {
         let applied = self.view.applied().ok_or(StoreError::Closed)?;
-        let heading = Heading {
+        let header = SnapshotHeader {
             applied,
             level: self.view.level(),
             membership: self.view.membership(),
         };
         let sections: Vec<_> = self.counts.iter().map(|(section, _)| *section).collect();
-        let (body, frame) = frame::begin(self.origin, &sections, &heading);
+        let (body, frame) = frame::begin(self.origin, &sections, &header);
         self.hasher.update(&body);
         Ok(frame)
     }
 
     /// The next frame of a section; none when it has no more rows.
-    fn gather(&mut self, at: usize, keyspace: Keyspace) -> Result<Option<Bytes>, SnapshotError> {
+    fn next_rows_frame(&mut self, index: usize, keyspace: Keyspace) -> Result<Option<Bytes>, SnapshotError> {
         if self.rows.is_none() {
             self.hasher.update(&[keyspace.code()]);
         }
         let view = &self.view;
         let rows = self.rows.get_or_insert_with(|| view.rows(keyspace));
-        let mut gathered = Gathered::new(keyspace);
+        let mut builder = RowsBuilder::new(keyspace);
         let mut count = 0;
         for row in rows.by_ref() {
             let (key, value) = row?;
-            gathered.push(&key, &value);
-            self.sum.add(keyspace, &key, &value);
+            builder.push(&key, &value);
+            self.row_digest.add(keyspace, &key, &value);
             if keyspace == Keyspace::Values {
                 self.values.check(&key, &value)?;
             }
             count += 1;
-            if gathered.bytes().len() >= FRAME_BYTES {
+            if builder.bytes().len() >= TARGET_FRAME_BYTES {
                 break;
             }
         }
-        let total = self.counts.get_mut(at).map(|(_, total)| {
+        let total = self.counts.get_mut(index).map(|(_, total)| {
             *total += count;
             *total
         });
-        self.hasher.update(gathered.bytes());
-        if gathered.is_empty() {
+        self.hasher.update(builder.bytes());
+        if builder.is_empty() {
             self.rows = None;
             self.hasher.update(&total.unwrap_or(0).to_be_bytes());
             return Ok(None);
         }
-        Ok(Some(gathered.seal()))
+        Ok(Some(builder.seal()))
     }
 }
 
@@ -146,15 +146,15 @@ fn sections(view: &View) -> Result<Vec<Keyspace>, StoreError> {
 }
 
 /// The headers that values are compared with: both come in the order of the same keys.
-struct Values(Rows);
+struct ValueVerifier(Rows);
 
-impl Values {
+impl ValueVerifier {
     /// The next header whose value lies apart, and its key.
     fn next(&mut self) -> Result<Option<(Bytes, Header)>, StoreError> {
         for row in self.0.by_ref() {
             let (key, row) = row?;
             let header = Header::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
-            if header.is_apart() {
+            if header.is_separate() {
                 return Ok(Some((key, header)));
             }
         }
@@ -166,13 +166,13 @@ impl Values {
             None => Some("a value without a record".to_owned()),
             Some((expected, _)) if expected > *key => Some("a value without a record".to_owned()),
             Some((expected, _)) if expected < *key => Some("the value of a record is missing".to_owned()),
-            Some((_, header)) => header.refuse(Some(value)),
+            Some((_, header)) => header.value_mismatch(Some(value)),
         };
         reason.map_or(Ok(()), |reason| Err(StoreError::damaged(Keyspace::Values, reason)))
     }
 
     /// No header may be left.
-    fn end(&mut self) -> Result<(), StoreError> {
+    fn finish(&mut self) -> Result<(), StoreError> {
         match self.next()? {
             None => Ok(()),
             Some(_) => Err(StoreError::damaged(Keyspace::Values, "the value of a record is missing")),
@@ -180,13 +180,13 @@ impl Values {
     }
 }
 
-impl Iterator for Frames {
+impl Iterator for SnapshotStream {
     type Item = Result<Bytes, SnapshotError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let next = self.advance().transpose();
         if matches!(next, Some(Err(_))) {
-            self.step = Step::Over;
+            self.step = Step::Done;
         }
         next
     }
@@ -198,8 +198,8 @@ impl View {
     ///
     /// # Errors
     /// As [`View::scrub`].
-    pub fn whole_digest(self: &Arc<Self>, origin: Origin) -> Result<u128, SnapshotError> {
-        let mut frames = Frames::new(Arc::clone(self), origin)?;
+    pub fn full_digest(self: &Arc<Self>, origin: Origin) -> Result<u128, SnapshotError> {
+        let mut frames = SnapshotStream::new(Arc::clone(self), origin)?;
         for frame in frames.by_ref() {
             frame?;
         }

@@ -2,7 +2,7 @@
 
 use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
 
-use crate::state::draft::Draft;
+use crate::state::batch::Batch;
 use crate::state::level::Level;
 use crate::state::refusal::Refusal;
 use crate::state::response::Response;
@@ -10,16 +10,16 @@ use crate::state::tenants::{Tenant, TenantId};
 
 /// Which level these limits need. A program that does not know a field would leave it out of the tenant's row; a default is never in there.
 pub(crate) fn level(limits: &TenantLimits) -> Level {
-    let mut first = first_limits(limits);
+    let mut baseline = first_level_limits(limits);
     // The default rate limit is in the row, but every release that has feature levels writes that field.
     if limits.rate_limit == RateLimit::HIGHEST {
-        first.rate_limit = RateLimit::HIGHEST;
+        baseline.rate_limit = RateLimit::HIGHEST;
     }
-    if *limits == first { Level::FIRST } else { Level::CONTRACT }
+    if *limits == baseline { Level::FIRST } else { Level::FULL_API }
 }
 
 /// The same limits as far as every leader accepts them at the first level; the others get the values that a row omits.
-pub(crate) fn first_limits(limits: &TenantLimits) -> TenantLimits {
+pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
     let TenantLimits {
         max_list_length,
         max_batch_size,
@@ -39,13 +39,13 @@ pub(crate) fn first_limits(limits: &TenantLimits) -> TenantLimits {
     }
 }
 
-/// Creates the tenant or replaces its configuration. Who may: see [`supersede`]. The stored configuration again changes nothing.
-pub(crate) fn put(draft: &mut Draft, now_ms: u64, name: String, config: TenantConfig) -> Result<Response, Refusal> {
-    let stored = draft.tables.tenants.by_name(&name).cloned();
+/// Creates the tenant or replaces its configuration. Who may: see [`check_supersedes`]. The stored configuration again changes nothing.
+pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantConfig) -> Result<Response, Refusal> {
+    let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
-        supersede(stored, &config)?;
+        check_supersedes(stored, &config)?;
         if stored.state == TenantState::Active && stored.config == config {
-            return Ok(answer(draft, stored.id));
+            return Ok(status_response(batch, stored.id));
         }
     }
     // A token of an earlier Tenant object must not pass for one of this object's, although both count from 1.
@@ -53,9 +53,9 @@ pub(crate) fn put(draft: &mut Draft, now_ms: u64, name: String, config: TenantCo
         .as_ref()
         .filter(|stored| stored.config.uid == config.uid && stored.config.credential_generation == config.credential_generation);
     let credential_issued_at = same_credential.map_or(now_ms / 1_000, |stored| stored.credential_issued_at);
-    let id = stored.map_or_else(|| draft.take_tenant_id(), |stored| stored.id);
-    let revision = draft.take_revision();
-    draft.put_tenant(Tenant {
+    let id = stored.map_or_else(|| batch.next_tenant_id(), |stored| stored.id);
+    let revision = batch.next_revision();
+    batch.put_tenant(Tenant {
         id,
         name,
         state: TenantState::Active,
@@ -63,13 +63,13 @@ pub(crate) fn put(draft: &mut Draft, now_ms: u64, name: String, config: TenantCo
         revision,
         credential_issued_at,
     });
-    Ok(answer(draft, id))
+    Ok(status_response(batch, id))
 }
 
 /// Whether `new` may take the place of what is stored. For the same uid no generation may go down, so that an operator which lags
 /// cannot undo a newer edit. Another uid is another Tenant object: it takes over only what was released, and only from an object of
 /// the same namespace and name.
-fn supersede(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> {
+fn check_supersedes(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> {
     let old = &stored.config;
     if old.uid != new.uid {
         if stored.state == TenantState::Released && old.owner == new.owner {
@@ -92,40 +92,40 @@ fn supersede(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> {
 }
 
 /// Refuses access from here on and keeps the data.
-pub(crate) fn release(draft: &mut Draft, name: &str, uid: &str) -> Result<Response, Refusal> {
-    let Some(stored) = draft.tables.tenants.by_name(name).cloned() else {
-        return Ok(Response::TenantGone { existed: false });
+pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, Refusal> {
+    let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
+        return Ok(Response::TenantDeleted { existed: false });
     };
     if stored.config.uid != uid {
         return Err(Refusal::UidMismatch);
     }
     if stored.state == TenantState::Active {
-        let revision = draft.take_revision();
-        draft.put_tenant(Tenant {
+        let revision = batch.next_revision();
+        batch.put_tenant(Tenant {
             state: TenantState::Released,
             revision,
             ..Tenant::clone(&stored)
         });
     }
-    Ok(answer(draft, stored.id))
+    Ok(status_response(batch, stored.id))
 }
 
 /// Frees the name and hides the rows at once; `Reap` removes them. The id is never used again, so nothing can see them in between.
-pub(crate) fn delete(draft: &mut Draft, name: &str, uid: &str) -> Result<Response, Refusal> {
-    let Some(stored) = draft.tables.tenants.by_name(name).cloned() else {
-        return Ok(Response::TenantGone { existed: false });
+pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, Refusal> {
+    let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
+        return Ok(Response::TenantDeleted { existed: false });
     };
     if stored.config.uid != uid {
         return Err(Refusal::UidMismatch);
     }
-    draft.take_revision();
-    draft.delete_tenant(stored.id);
-    Ok(Response::TenantGone { existed: true })
+    batch.next_revision();
+    batch.delete_tenant(stored.id);
+    Ok(Response::TenantDeleted { existed: true })
 }
 
-fn answer(draft: &Draft, id: TenantId) -> Response {
-    match draft.tables.tenants.by_id(id) {
-        Some(tenant) => Response::Tenant(Box::new(tenant.status(draft.usage(id).used()))),
-        None => Response::TenantGone { existed: false },
+fn status_response(batch: &Batch, id: TenantId) -> Response {
+    match batch.tables.tenants.by_id(id) {
+        Some(tenant) => Response::Tenant(Box::new(tenant.status(batch.usage(id).used()))),
+        None => Response::TenantDeleted { existed: false },
     }
 }

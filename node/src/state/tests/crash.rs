@@ -1,69 +1,74 @@
 //! What survives what: replay, other batch boundaries, a killed process, a power cut, a newer format.
 
 use super::*;
-use crate::storage::Write;
+use crate::storage::RowWrite;
 
 /// A log with every kind of entry.
-fn log() -> Vec<Input> {
+fn sample_log() -> Vec<CommittedEntry> {
     let mut log = vec![
-        Input {
-            id: Applied { term: 1, index: 0 },
-            body: Body::Membership(Bytes::from_static(b"three voters")),
+        CommittedEntry {
+            id: EntryId { term: 1, index: 0 },
+            body: EntryBody::Membership(Bytes::from_static(b"three voters")),
         },
-        Input {
-            id: Applied { term: 1, index: 1 },
-            body: Body::Blank,
+        CommittedEntry {
+            id: EntryId { term: 1, index: 1 },
+            body: EntryBody::Blank,
         },
     ];
-    let mut stamp = START;
-    let mut push = |stamp: u64, command| log.push(entry(log.len() as u64, stamp, command));
-    push(stamp, put_tenant("acme", limits(|limits| limits.quota_storage = 100)));
-    push(stamp, put_tenant("doomed", TenantLimits::default()));
+    let mut time_ms = START;
+    let mut push = |time_ms: u64, command| log.push(entry(log.len() as u64, time_ms, command));
+    push(time_ms, put_tenant("acme", limits(|limits| limits.quota_storage = 100)));
+    push(time_ms, put_tenant("doomed", TenantLimits::default()));
     for n in 0..60u64 {
-        stamp += 300;
+        time_ms += 300;
         let ttl = if n % 3 == 0 { Ttl::For(1_000 + n * 10) } else { Ttl::Never };
         push(
-            stamp,
+            time_ms,
             put_with(&format!("k{}", n % 17), &"v".repeat(n as usize % 23), ttl, Condition::None),
         );
         if n % 5 == 0 {
-            push(stamp - 200, delete(&format!("k{}", n % 7)));
+            push(time_ms - 200, delete(&format!("k{}", n % 7)));
         }
         if n % 11 == 0 {
-            push(stamp, Command::Sweep { limit: Bound::rows(2) });
+            push(time_ms, Command::Sweep { limit: WorkLimit::rows(2) });
         }
         if n == 20 {
-            push(stamp, remove("doomed", "uid-1"));
+            push(time_ms, delete_tenant("doomed", "uid-1"));
         }
         if n == 40 {
-            push(stamp, Command::Reap { limit: Bound::rows(100) });
-            push(stamp, release("acme", "uid-1"));
-            push(stamp, put_tenant("acme", TenantLimits::default()));
+            push(
+                time_ms,
+                Command::Reap {
+                    limit: WorkLimit::rows(100),
+                },
+            );
+            push(time_ms, release_tenant("acme", "uid-1"));
+            push(time_ms, put_tenant("acme", TenantLimits::default()));
         }
     }
     log
 }
 
 /// Applies `log` in batches of this length.
-fn run(shard: &mut Shard, log: &[Input], batch: usize) -> Vec<Response> {
+fn apply_log(shard: &mut TestShard, log: &[CommittedEntry], batch: usize) -> Vec<Response> {
     log.chunks(batch)
-        .flat_map(|inputs| shard.machine.apply(inputs.to_vec()).unwrap())
+        .flat_map(|entries| shard.machine.apply(entries.to_vec()).unwrap())
         .collect()
 }
 
 #[test]
-fn batch_boundaries_leave_no_trace() {
-    let log = log();
+fn results_are_independent_of_batch_boundaries() {
+    let log = sample_log();
     let outcome = |batch| {
-        let mut shard = Shard::new();
-        (run(&mut shard, &log, batch), shard.dump())
+        let mut shard = TestShard::new();
+        (apply_log(&mut shard, &log, batch), shard.dump())
     };
     let one_by_one = outcome(1);
     assert!(
         one_by_one
             .0
             .iter()
-            .any(|answer| matches!(alone(answer.clone()), Response::Refused(Refusal::StorageQuotaExceeded { .. })))
+            .any(|response| matches!(flatten(response.clone()), Response::Refused(Refusal::StorageQuotaExceeded { .. })))
     );
     for batch in [2, 7, log.len()] {
         assert_eq!(outcome(batch), one_by_one, "batches of {batch}");
@@ -71,17 +76,17 @@ fn batch_boundaries_leave_no_trace() {
 }
 
 #[test]
-fn what_was_applied_is_skipped() {
-    let log = log();
-    let mut shard = Shard::new();
-    run(&mut shard, &log, 10);
+fn applied_entries_are_skipped() {
+    let log = sample_log();
+    let mut shard = TestShard::new();
+    apply_log(&mut shard, &log, 10);
     let directory = shard.close();
     let before = dump(directory.path());
-    let mut shard = Shard::open(directory);
-    assert_eq!(shard.machine.applied(), log.last().map(|input| input.id));
+    let mut shard = TestShard::open(directory);
+    assert_eq!(shard.machine.applied(), log.last().map(|entry| entry.id));
     assert_eq!(shard.machine.membership(), Some((log[0].id, Bytes::from_static(b"three voters"))));
     let revision = shard.view().revision();
-    assert!(shard.machine.apply(log).unwrap().iter().all(|answer| *answer == Response::None));
+    assert!(shard.machine.apply(log).unwrap().iter().all(|response| *response == Response::None));
     assert_eq!(shard.view().revision(), revision);
     assert_eq!(shard.dump(), before);
 }
@@ -89,23 +94,23 @@ fn what_was_applied_is_skipped() {
 /// The machine is killed at each of several points (dropped, nothing persisted), or its disk goes back to what was durable there; the
 /// whole log is then replayed.
 #[test]
-fn a_replay_after_a_crash_gives_the_same_rows() {
-    let log = log();
-    let mut straight = Shard::new();
-    run(&mut straight, &log, 5);
-    let expected = straight.dump();
+fn replay_after_a_crash_yields_the_same_rows() {
+    let log = sample_log();
+    let mut reference = TestShard::new();
+    apply_log(&mut reference, &log, 5);
+    let expected = reference.dump();
     for crash in [1, 13, 40, log.len() - 1] {
-        let mut shard = Shard::new();
+        let mut shard = TestShard::new();
         let durable = tempfile::tempdir().unwrap();
         shard.machine.apply(log[..crash].to_vec()).unwrap();
         shard.machine.persist().unwrap();
-        copy(shard.directory.path(), durable.path());
+        copy_dir(shard.directory.path(), durable.path());
         shard.machine.apply(log[crash..].to_vec()).unwrap();
         assert_eq!(shard.dump(), expected);
-        let mut shard = Shard::open(durable);
-        let answers = run(&mut shard, &log, 3);
+        let mut shard = TestShard::open(durable);
+        let responses = apply_log(&mut shard, &log, 3);
         assert!(
-            answers[..crash].iter().all(|answer| *answer == Response::None),
+            responses[..crash].iter().all(|response| *response == Response::None),
             "the copy had these"
         );
         assert_eq!(shard.dump(), expected, "crash after {crash} entries");
@@ -114,20 +119,20 @@ fn a_replay_after_a_crash_gives_the_same_rows() {
 
 /// The twin of the test above: without `applied` in the batch the replay is seen to go wrong.
 #[test]
-fn without_applied_in_the_batch_a_replay_goes_wrong() {
-    let log = log();
+fn replay_diverges_without_applied_in_the_batch() {
+    let log = sample_log();
     let mut directory = tempfile::tempdir().unwrap();
     let mut revisions = Vec::new();
     for _ in 0..2 {
-        let forgetful = Altered {
+        let lossy_store = HookedStore {
             store: FjallStore::open(directory.path()).unwrap(),
-            write: |store: &mut FjallStore, mut batch: Vec<Write>| {
+            write: |store: &mut FjallStore, mut batch: Vec<RowWrite>| {
                 batch.retain(|write| write.key != keys::APPLIED);
                 store.write(batch)
             },
             read: |reader: Arc<dyn Reader>| reader,
         };
-        let mut shard = Shard::over(forgetful, directory);
+        let mut shard = TestShard::from_store(lossy_store, directory);
         shard.machine.apply(log.clone()).unwrap();
         revisions.push(shard.view().revision());
         directory = shard.close();
@@ -136,21 +141,21 @@ fn without_applied_in_the_batch_a_replay_goes_wrong() {
 }
 
 #[test]
-fn after_a_failed_batch_nothing_of_it_is_visible_and_nothing_more_is_taken() {
+fn failed_batch_is_invisible_and_stops_the_machine() {
     let directory = tempfile::tempdir().unwrap();
-    let mut left = 2;
-    let store = Altered {
+    let mut writes_left = 2;
+    let store = HookedStore {
         store: FjallStore::open(directory.path()).unwrap(),
         write: move |store: &mut FjallStore, batch| {
-            if left == 0 {
+            if writes_left == 0 {
                 return Err(StoreError::Failed);
             }
-            left -= 1;
+            writes_left -= 1;
             store.write(batch)
         },
         read: |reader: Arc<dyn Reader>| reader,
     };
-    let mut shard = Shard::over(store, directory);
+    let mut shard = TestShard::from_store(store, directory);
     shard.run(put_tenant("acme", TenantLimits::default()));
     let next = || vec![entry(2, START, put("k", "v"))];
     assert!(shard.machine.apply(next()).is_err());
@@ -163,8 +168,8 @@ fn after_a_failed_batch_nothing_of_it_is_visible_and_nothing_more_is_taken() {
 
 /// A member that drains goes on answering for seconds while its successor waits for the directory.
 #[test]
-fn a_machine_that_stops_lets_go_of_its_files_whoever_still_reads() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn stopped_machine_releases_its_files_despite_view_subscribers() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("k", "v");
     let views = shard.views.clone();
     let shard = shard.reopen();
@@ -174,15 +179,15 @@ fn a_machine_that_stops_lets_go_of_its_files_whoever_still_reads() {
         matches!(view.get(ACME, "k", START), Err(StoreError::Closed)),
         "an error, not a key that is missing"
     );
-    assert!(page(&view, ACME, &ScanRange::default(), items(1), START).is_err());
+    assert!(page(&view, ACME, &ScanRange::default(), max_items(1), START).is_err());
     assert_eq!(view.tenants().len(), 1, "what is in memory is still known");
 }
 
 #[test]
-fn a_newer_format_is_refused_by_its_number() {
+fn newer_format_is_refused_with_its_version() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
-    let format = Write {
+    let format = RowWrite {
         keyspace: Keyspace::Meta,
         key: keys::FORMAT.to_vec(),
         value: Some(Bytes::copy_from_slice(&3_u64.to_be_bytes())),
@@ -196,7 +201,7 @@ fn a_newer_format_is_refused_by_its_number() {
 
 /// A directory of the program before is refused with what to do about it, and nothing is added to it.
 #[test]
-fn an_older_format_is_refused_and_its_directory_stays_as_it_is() {
+fn older_format_is_refused_and_left_unmodified() {
     let directory = tempfile::tempdir().unwrap();
     let keyspaces = |database: &fjall::Database| {
         let mut names: Vec<_> = database.list_keyspace_names().into_iter().map(|name| name.to_string()).collect();
@@ -223,7 +228,7 @@ fn an_older_format_is_refused_and_its_directory_stays_as_it_is() {
 }
 
 #[test]
-fn a_directory_in_use_is_refused_by_its_name() {
+fn locked_directory_is_refused_with_its_path() {
     let directory = tempfile::tempdir().unwrap();
     let first = FjallStore::open(directory.path()).unwrap();
     let error = FjallStore::open(directory.path()).err().unwrap();
@@ -232,13 +237,13 @@ fn a_directory_in_use_is_refused_by_its_name() {
     FjallStore::open(directory.path()).unwrap();
 }
 
-pub(super) fn copy(from: &Path, to: &Path) {
+pub(super) fn copy_dir(from: &Path, to: &Path) {
     for item in std::fs::read_dir(from).unwrap() {
         let item = item.unwrap();
         let target = to.join(item.file_name());
         if item.file_type().unwrap().is_dir() {
             std::fs::create_dir(&target).unwrap();
-            copy(&item.path(), &target);
+            copy_dir(&item.path(), &target);
         } else {
             std::fs::copy(item.path(), &target).unwrap();
         }

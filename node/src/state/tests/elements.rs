@@ -14,7 +14,7 @@ fn json(values: &[impl AsRef<str>]) -> Bytes {
     serde_json::to_vec(&values).unwrap().into()
 }
 
-pub(super) fn push(key: &str, end: End, values: &[impl AsRef<str>]) -> Command {
+pub(super) fn push(key: &str, end: ListEnd, values: &[impl AsRef<str>]) -> Command {
     let push = Push {
         key: key.to_owned(),
         values: json(values),
@@ -22,10 +22,10 @@ pub(super) fn push(key: &str, end: End, values: &[impl AsRef<str>]) -> Command {
         ttl: Ttl::Default,
         condition: Condition::None,
     };
-    Command::one(ACME, Operation::Push(push))
+    Command::single(ACME, Operation::Push(push))
 }
 
-fn pop(key: &str, end: End, count: u32) -> Command {
+fn pop(key: &str, end: ListEnd, count: u32) -> Command {
     let pop = Pop {
         key: key.to_owned(),
         count,
@@ -33,206 +33,215 @@ fn pop(key: &str, end: End, count: u32) -> Command {
         ttl: Ttl::Default,
         condition: Condition::None,
     };
-    Command::one(ACME, Operation::Pop(pop))
+    Command::single(ACME, Operation::Pop(pop))
 }
 
 /// How many elements there are then, and what was taken off.
-fn listed(response: &Response) -> (u64, String) {
-    match response.done() {
-        Some(Done::Listed(listed)) => (listed.count, String::from_utf8(listed.taken.to_vec()).unwrap()),
+fn list_result(response: &Response) -> (u64, String) {
+    match response.single_result() {
+        Some(OpResponse::List(list)) => (list.count, String::from_utf8(list.popped.to_vec()).unwrap()),
         _ => panic!("{response:?}"),
     }
 }
 
-fn rows(view: &View) -> usize {
+fn element_rows(view: &View) -> usize {
     view.rows(Keyspace::Elements).count()
 }
 
 /// covers rows 32, 33
 #[test]
-fn elements_come_off_as_they_were_added() {
-    let mut shard = Shard::with(TenantLimits::default());
-    assert_eq!(listed(&shard.run(push("l", End::Tail, &["b", "c"]))), (2, String::new()));
-    assert_eq!(listed(&shard.run(push("l", End::Head, &["a", ""]))), (4, String::new()));
+fn push_and_pop_preserve_order() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    assert_eq!(list_result(&shard.run(push("l", ListEnd::Tail, &["b", "c"]))), (2, String::new()));
+    assert_eq!(list_result(&shard.run(push("l", ListEnd::Head, &["a", ""]))), (4, String::new()));
     assert_eq!(shard.value("l").as_deref(), Some(r#"["","a","b","c"]"#));
-    assert_eq!(shard.used(), (1 + 4, 1), "an empty element counts as one byte");
-    assert_eq!(listed(&shard.run(pop("l", End::Tail, 2))), (2, r#""c","b""#.to_owned()));
-    assert_eq!(listed(&shard.run(pop("l", End::Head, 9))), (0, r#""","a""#.to_owned()));
+    assert_eq!(shard.usage(), (1 + 4, 1), "an empty element counts as one byte");
+    assert_eq!(list_result(&shard.run(pop("l", ListEnd::Tail, 2))), (2, r#""c","b""#.to_owned()));
+    assert_eq!(list_result(&shard.run(pop("l", ListEnd::Head, 9))), (0, r#""","a""#.to_owned()));
     assert_eq!(
-        (shard.value("l").as_deref(), shard.used()),
+        (shard.value("l").as_deref(), shard.usage()),
         (Some("[]"), (1, 1)),
         "an empty list is still there"
     );
     let revision = shard.view().revision();
-    let nothing = shard.run(pop("l", End::Tail, 1));
-    assert_eq!((listed(&nothing), nothing.done().unwrap().revision()), ((0, String::new()), None));
-    shard.run(push("l", End::Tail, &[""; 0]));
+    let noop = shard.run(pop("l", ListEnd::Tail, 1));
+    assert_eq!(
+        (list_result(&noop), noop.single_result().unwrap().revision()),
+        ((0, String::new()), None)
+    );
+    shard.run(push("l", ListEnd::Tail, &[""; 0]));
     assert_eq!(shard.view().revision(), revision, "nothing was changed");
-    assert_eq!(shard.run(pop("none", End::Tail, 1)), refused(Refusal::KeyNotFound));
+    assert_eq!(shard.run(pop("none", ListEnd::Tail, 1)), refused(Refusal::KeyNotFound));
 }
 
 /// covers row 34
 #[test]
-fn a_list_takes_no_text_and_text_takes_no_element() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn list_operations_on_a_string_are_refused() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("text", "a");
     let mismatch = refused(Refusal::KindMismatch { found: Kind::String });
-    assert_eq!(shard.run(push("text", End::Tail, &["b"])), mismatch);
-    assert_eq!(shard.run(pop("text", End::Tail, 1)), mismatch);
+    assert_eq!(shard.run(push("text", ListEnd::Tail, &["b"])), mismatch);
+    assert_eq!(shard.run(pop("text", ListEnd::Tail, 1)), mismatch);
     assert_eq!(shard.value("text").as_deref(), Some("a"));
 }
 
 #[test]
-fn a_list_is_bounded_by_its_elements_and_by_the_quota() {
-    let mut shard = Shard::with(limits(|limits| {
+fn list_is_bounded_by_size_length_and_quota() {
+    let mut shard = TestShard::with_tenant(limits(|limits| {
         limits.max_value_size = 1_000;
         limits.quota_storage = 1_500;
     }));
-    shard.run(push("l", End::Tail, &["x".repeat(1_000)]));
-    let before = (shard.used(), shard.view().revision());
+    shard.run(push("l", ListEnd::Tail, &["x".repeat(1_000)]));
+    let before = (shard.usage(), shard.view().revision());
     assert_eq!(
-        shard.run(push("l", End::Head, &["y"])),
+        shard.run(push("l", ListEnd::Head, &["y"])),
         refused(Refusal::ValueTooLarge { limit: 1_000 })
     );
     assert_eq!(
-        shard.run(push("m", End::Tail, &["z".repeat(499)])),
+        shard.run(push("m", ListEnd::Tail, &["z".repeat(499)])),
         over_storage_quota(1_500, 1_001, 1_501, false)
     );
-    assert_eq!((shard.used(), shard.view().revision()), before);
-    assert!(shard.run(push("m", End::Tail, &["z".repeat(498)])).done().is_some(), "exactly full");
+    assert_eq!((shard.usage(), shard.view().revision()), before);
+    assert!(
+        shard.run(push("m", ListEnd::Tail, &["z".repeat(498)])).single_result().is_some(),
+        "exactly full"
+    );
     let many = vec![""; 10_001];
     assert_eq!(
-        shard.run(push("n", End::Tail, &many)),
+        shard.run(push("n", ListEnd::Tail, &many)),
         refused(Refusal::ListTooLong { limit: 10_000 })
     );
 }
 
 /// Whatever ends a list gives its bytes back at once, and its elements go in bounded steps.
 #[test]
-fn the_elements_of_a_list_that_goes_are_removed_in_steps() {
+fn elements_of_a_removed_list_are_reaped_in_steps() {
     let put_list = |value: &[String]| {
         put_to(
             ACME,
             Put {
                 value: json(value),
                 kind: Kind::List,
-                ..plain("l", "")
+                ..new_put("l", "")
             },
         )
     };
-    let ends = [
+    let removals = [
         ("a deletion", delete("l")),
         ("another value", put("l", "text")),
-        ("another list", push("l", End::Tail, &["new"])),
-        ("the tenant's end", remove("acme", "uid-1")),
+        ("another list", push("l", ListEnd::Tail, &["new"])),
+        ("the tenant's end", delete_tenant("acme", "uid-1")),
     ];
-    for (name, end) in ends {
-        let mut shard = Shard::with(TenantLimits::default());
+    for (name, removal) in removals {
+        let mut shard = TestShard::with_tenant(TenantLimits::default());
         shard.run(put_list(&numbered(0..2_000)));
-        assert_eq!(shard.used(), (1 + 2_000 * 50, 1));
-        let all = rows(&shard.view());
-        assert!((80..=110).contains(&all), "{all} rows");
+        assert_eq!(shard.usage(), (1 + 2_000 * 50, 1));
+        let total = element_rows(&shard.view());
+        assert!((80..=110).contains(&total), "{total} rows");
         if name == "another list" {
             // What has expired and was not swept is in its way.
             shard.run(put_with("other", "v", Ttl::Default, Condition::None));
-            let ttl = Update {
+            let set_ttl = Update {
                 key: "l".to_owned(),
                 value: None,
                 metadata: Vec::new(),
                 ttl: Ttl::For(1_000),
                 condition: Condition::None,
             };
-            shard.run(Command::one(ACME, Operation::Update(ttl)));
-            shard.pass(2_000);
+            shard.run(Command::single(ACME, Operation::Update(set_ttl)));
+            shard.advance(2_000);
         }
-        shard.run(end);
+        shard.run(removal);
         if name != "the tenant's end" {
-            assert!(shard.used().0 < 20, "{name}: {:?}", shard.used());
+            assert!(shard.usage().0 < 20, "{name}: {:?}", shard.usage());
         }
         let mut steps = 0;
         while shard.view().reap_due() {
-            let before = rows(&shard.view());
+            let before = element_rows(&shard.view());
             shard.reap(30);
             steps += 1;
-            assert!(before <= rows(&shard.view()) + 31, "{name}: a step is bounded");
+            assert!(before <= element_rows(&shard.view()) + 31, "{name}: a step is bounded");
             if steps == 2 {
                 shard = shard.reopen();
             }
         }
         assert!(steps >= 3, "{name}");
-        assert_eq!(rows(&shard.view()), 0, "{name}");
+        assert_eq!(element_rows(&shard.view()), 0, "{name}");
         shard.view().scrub().unwrap();
     }
 }
 
 #[test]
-fn a_long_list_survives_a_restart_and_its_damage_is_noticed() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn long_list_survives_a_restart_and_damage_is_detected() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for numbers in [0..40, 40..80, 80..120] {
-        shard.run(push("l", End::Tail, &numbered(numbers)));
+        shard.run(push("l", ListEnd::Tail, &numbered(numbers)));
     }
     let mut shard = shard.reopen();
-    let wanted = String::from_utf8(json(&numbered(0..120)).to_vec()).unwrap();
-    assert_eq!(shard.value("l"), Some(wanted));
-    assert_eq!(listed(&shard.run(pop("l", End::Head, 100))).0, 20);
-    let wanted = String::from_utf8(json(&numbered(100..120)).to_vec()).unwrap();
-    assert_eq!(shard.value("l"), Some(wanted));
-    shard.run(push("l", End::Tail, &numbered(0..40)));
+    let expected = String::from_utf8(json(&numbered(0..120)).to_vec()).unwrap();
+    assert_eq!(shard.value("l"), Some(expected));
+    assert_eq!(list_result(&shard.run(pop("l", ListEnd::Head, 100))).0, 20);
+    let expected = String::from_utf8(json(&numbered(100..120)).to_vec()).unwrap();
+    assert_eq!(shard.value("l"), Some(expected));
+    shard.run(push("l", ListEnd::Tail, &numbered(0..40)));
     let (row, _) = shard.view().rows(Keyspace::Elements).next().unwrap().unwrap();
-    let shard = shard.damaged(Keyspace::Elements, row.to_vec(), Some(b"\"other\"".to_vec()));
+    let shard = shard.with_damaged_row(Keyspace::Elements, row.to_vec(), Some(b"\"other\"".to_vec()));
     let read = shard.view().get(ACME, "l", shard.now_ms);
     assert!(matches!(read, Err(StoreError::Damaged { .. })), "{read:?}");
 }
 
 /// All members do it, and hold what is taken off, until the entry is applied.
 #[test]
-fn one_write_takes_a_bounded_amount_off_lists() {
-    let mut shard = Shard::with(limits(|limits| limits.max_value_size = 8 << 20));
+fn pops_per_write_are_bounded() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = 8 << 20));
     let large = "x".repeat(7 << 20);
     for key in ["a", "b", "c"] {
-        shard.run(push(key, End::Tail, &[&large]));
+        shard.run(push(key, ListEnd::Tail, &[&large]));
     }
     let write = |operations: Vec<Command>, all_or_nothing| {
         Command::Write(Write {
             tenant: ACME,
             request: None,
             checks: Vec::new(),
-            operations: operations.iter().map(|command| command.operation().cloned().unwrap()).collect(),
+            operations: operations
+                .iter()
+                .map(|command| command.single_operation().cloned().unwrap())
+                .collect(),
             all_or_nothing,
             otherwise: None,
             victims: Vec::new(),
         })
     };
-    let all = ["a", "b", "c"].map(|key| pop(key, End::Tail, 1));
+    let total = ["a", "b", "c"].map(|key| pop(key, ListEnd::Tail, 1));
     let limit = 16 << 20;
     assert_eq!(
-        shard.run(write(all.into(), true)),
-        not_written(Part::Operation(2), Refusal::TooMuchAtOnce { limit })
+        shard.run(write(total.into(), true)),
+        not_written(WritePart::Operation(2), Refusal::WriteTooCostly { limit })
     );
-    assert_eq!(listed(&shard.run(pop("a", End::Tail, 1))).0, 0, "nothing was taken before");
+    assert_eq!(list_result(&shard.run(pop("a", ListEnd::Tail, 1))).0, 0, "nothing was taken before");
 
     let keys: Vec<String> = (0..11).map(|number| format!("l{number}")).collect();
     for key in &keys {
-        shard.run(push(key, End::Tail, &["x"]));
+        shard.run(push(key, ListEnd::Tail, &["x"]));
     }
-    let asks_for_too_many = write(keys.iter().map(|key| pop(key, End::Tail, 1_000)).collect(), false);
-    let Response::Written { answers } = shard.run(asks_for_too_many) else {
+    let too_many_pops = write(keys.iter().map(|key| pop(key, ListEnd::Tail, 1_000)).collect(), false);
+    let Response::Written { results } = shard.run(too_many_pops) else {
         panic!("it is no list")
     };
-    assert_eq!(answers.last(), Some(&Err(Refusal::TooMuchAtOnce { limit: 10_000 })));
-    assert!(answers.iter().take(10).all(Result::is_ok));
+    assert_eq!(results.last(), Some(&Err(Refusal::WriteTooCostly { limit: 10_000 })));
+    assert!(results.iter().take(10).all(Result::is_ok));
 }
 
 /// Few bytes can ask for a record to be written again and again, with all its metadata.
 #[test]
-fn one_write_writes_a_bounded_amount() {
-    let mut shard = Shard::with(limits(|limits| limits.max_metadata_size = 8 << 10));
+fn bytes_written_per_write_are_bounded() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_metadata_size = 8 << 10));
     let metadata = vec![("m".to_owned(), "x".repeat(8_000))];
     shard.run(put_to(
         ACME,
         Put {
             metadata,
-            ..plain("a", "1")
+            ..new_put("a", "1")
         },
     ));
     let touch = Update {
@@ -251,45 +260,45 @@ fn one_write_writes_a_bounded_amount() {
         otherwise: None,
         victims: Vec::new(),
     };
-    let refusal = Refusal::TooMuchAtOnce { limit: 32 << 20 };
-    let answer = shard.run(Command::Write(write));
+    let refusal = Refusal::WriteTooCostly { limit: 32 << 20 };
+    let response = shard.run(Command::Write(write));
     assert!(
-        matches!(&answer, Response::NotWritten { part: Part::Operation(4_000..), refusal: found } if *found == refusal),
-        "{answer:?}"
+        matches!(&response, Response::NotWritten { part: WritePart::Operation(4_000..), refusal: found } if *found == refusal),
+        "{response:?}"
     );
 }
 
 /// To push before the first element its row is read, which may be one element of 8 MiB: also for a push that is refused.
 #[test]
-fn one_write_reads_a_bounded_amount_of_lists() {
-    let mebibyte = 1 << 20;
+fn list_bytes_read_per_write_are_bounded() {
+    let mib = 1 << 20;
     let pushes = |count| {
-        let push = push("l", End::Head, &["y"]).operation().cloned().unwrap();
-        assert!(push.goes_alone(), "no other write pays for it");
+        let push = push("l", ListEnd::Head, &["y"]).single_operation().cloned().unwrap();
+        assert!(push.needs_own_entry(), "no other write pays for it");
         Command::Write(Write {
             operations: vec![push; count],
-            ..Write::one(ACME, Operation::Put(plain("", "")))
+            ..Write::single(ACME, Operation::Put(new_put("", "")))
         })
     };
-    let mut shard = Shard::with(limits(|limits| {
-        limits.max_value_size = 8 * mebibyte;
-        limits.quota_storage = 7 * mebibyte + 1;
+    let mut shard = TestShard::with_tenant(limits(|limits| {
+        limits.max_value_size = 8 * mib;
+        limits.quota_storage = 7 * mib + 1;
     }));
-    shard.run(push("l", End::Tail, &["x".repeat(7 << 20)]));
-    let Response::Written { answers } = shard.run(pushes(6)) else {
+    shard.run(push("l", ListEnd::Tail, &["x".repeat(7 << 20)]));
+    let Response::Written { results } = shard.run(pushes(6)) else {
         panic!("it is no list")
     };
-    let (last, others) = answers.split_last().unwrap();
+    let (last, others) = results.split_last().unwrap();
     assert!(
-        others.iter().all(|answer| answer.as_ref().is_err_and(Refusal::is_quota)),
+        others.iter().all(|result| result.as_ref().is_err_and(Refusal::is_quota)),
         "{others:?}"
     );
-    assert_eq!(last, &Err(Refusal::TooMuchAtOnce { limit: 32 * mebibyte }));
+    assert_eq!(last, &Err(Refusal::WriteTooCostly { limit: 32 * mib }));
 
     // What the list's own limits refuse reads nothing of it.
-    let mut shard = Shard::with(limits(|limits| limits.max_value_size = mebibyte));
-    shard.run(push("l", End::Tail, &["x".repeat(1 << 20)]));
-    let mut draft = shard.draft();
-    pushes(20).apply(&mut draft, START).unwrap();
-    assert!(!draft.is_large());
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = mib));
+    shard.run(push("l", ListEnd::Tail, &["x".repeat(1 << 20)]));
+    let mut batch = shard.new_batch();
+    pushes(20).apply(&mut batch, START).unwrap();
+    assert!(!batch.is_full());
 }

@@ -13,7 +13,7 @@ use crate::state::{
     usage::Usage,
 };
 
-const STAMP: u64 = 1_700_000_000_123;
+const TIME: u64 = 1_700_000_000_123;
 
 fn full_config() -> TenantConfig {
     TenantConfig {
@@ -59,7 +59,7 @@ fn full_status() -> SettingsStatus {
     }
 }
 
-fn put_of(ttl: Ttl, condition: Condition, kind: Kind) -> Command {
+fn full_put(ttl: Ttl, condition: Condition, kind: Kind) -> Command {
     let put = Put {
         key: "k/é".to_owned(),
         value: Bytes::from_static(b"\x00\xff"),
@@ -73,7 +73,7 @@ fn put_of(ttl: Ttl, condition: Condition, kind: Kind) -> Command {
 }
 
 fn commands() -> Vec<(&'static str, Command)> {
-    let delete = |key: &str, condition| delete_if(key, condition).operation().cloned().unwrap();
+    let delete = |key: &str, condition| delete_if(key, condition).single_operation().cloned().unwrap();
     let write = Write {
         tenant: TenantId(1),
         request: None,
@@ -83,27 +83,27 @@ fn commands() -> Vec<(&'static str, Command)> {
         otherwise: None,
         victims: Vec::new(),
     };
-    let limit = Bound {
+    let limit = WorkLimit {
         rows: 1_000,
         bytes: 1 << 20,
     };
     let token = Command::SpendToken {
         token: 1,
         member: u64::MAX,
-        expires_at_ms: STAMP,
+        expires_at_ms: TIME,
     };
     vec![
-        ("put", put_of(Ttl::Default, Condition::None, Kind::String)),
-        ("put", put_of(Ttl::Never, Condition::Present, Kind::Json)),
-        ("put", put_of(Ttl::For(1_000), Condition::Absent, Kind::Bytes)),
-        ("put", put_of(Ttl::Until(STAMP), Condition::Revision(42), Kind::Bytes)),
-        ("delete", Command::one(TenantId(1), delete("k", Condition::None))),
+        ("put", full_put(Ttl::Default, Condition::None, Kind::String)),
+        ("put", full_put(Ttl::Never, Condition::Present, Kind::Json)),
+        ("put", full_put(Ttl::For(1_000), Condition::Absent, Kind::Bytes)),
+        ("put", full_put(Ttl::Until(TIME), Condition::Revision(42), Kind::Bytes)),
+        ("delete", Command::single(TenantId(1), delete("k", Condition::None))),
         ("write", Command::Write(write)),
-        ("sweep", Command::Sweep { limit: Bound::STEP }),
+        ("sweep", Command::Sweep { limit: WorkLimit::STEP }),
         ("reap", Command::Reap { limit }),
         ("put tenant", put_config("acme", full_config())),
-        ("release tenant", release("acme", "u")),
-        ("delete tenant", remove("acme", "u")),
+        ("release tenant", release_tenant("acme", "u")),
+        ("delete tenant", delete_tenant("acme", "u")),
         ("put settings", Command::PutSettings(full_settings())),
         ("sweep tenant", sweep_tenant(TenantId(1), ["k", "é"], 300)),
         ("spend token", token),
@@ -121,8 +121,8 @@ fn responses() -> Vec<(&'static str, Response)> {
         credential_issued_at: 1_700_000_000,
         usage: Used { storage: 7, keys: 6 },
     };
-    let answers = vec![
-        Ok(Done::Deleted(Deletion { revision: Some(4) })),
+    let results = vec![
+        Ok(OpResponse::Delete(DeleteResult { revision: Some(4) })),
         Err(Refusal::PreconditionFailed { current: 3 }),
     ];
     let stale = Refusal::StaleGeneration {
@@ -131,19 +131,19 @@ fn responses() -> Vec<(&'static str, Response)> {
     };
     vec![
         ("none", Response::None),
-        ("put", written(300, true, Some(STAMP))),
+        ("put", written(300, true, Some(TIME))),
         ("put", written(1, false, None)),
         ("deleted", deleted(Some(2))),
         ("deleted", deleted(None)),
-        ("written", Response::Written { answers }),
+        ("written", Response::Written { results }),
         (
             "not written",
-            not_written(Part::Check(1), Refusal::PreconditionFailed { current: 2 }),
+            not_written(WritePart::Check(1), Refusal::PreconditionFailed { current: 2 }),
         ),
-        ("not written", not_written(Part::Operation(0), Refusal::TtlTooShort)),
+        ("not written", not_written(WritePart::Operation(0), Refusal::TtlTooShort)),
         ("swept", swept(1_000, true)),
         ("tenant", Response::Tenant(Box::new(tenant))),
-        ("tenant gone", Response::TenantGone { existed: true }),
+        ("tenant gone", Response::TenantDeleted { existed: true }),
         ("settings", Response::Settings(Box::new(full_status()))),
         ("token spent", Response::TokenSpent { member: u64::MAX }),
         ("level", Response::Level(Level(300))),
@@ -171,7 +171,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 /// The lines are those of the golden file.
-fn stay(file: &str, encoded: impl Iterator<Item = (&'static str, Bytes)>) {
+fn assert_golden(file: &str, encoded: impl Iterator<Item = (&'static str, Bytes)>) {
     let found: String = encoded.map(|(name, bytes)| format!("{name}: {}\n", hex(&bytes))).collect();
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/state/tests/golden").join(file);
     if std::env::var_os("KVNODE_BLESS").is_some() {
@@ -185,21 +185,21 @@ fn stay(file: &str, encoded: impl Iterator<Item = (&'static str, Bytes)>) {
 }
 
 #[test]
-fn commands_keep_their_bytes() {
+fn command_encoding_is_stable() {
     let proposals = || {
         commands()
             .into_iter()
-            .map(|(name, command)| (name, Proposal { stamp_ms: STAMP, command }))
+            .map(|(name, command)| (name, Proposal { time_ms: TIME, command }))
     };
-    stay("commands.txt", proposals().map(|(name, proposal)| (name, proposal.encode())));
+    assert_golden("commands.txt", proposals().map(|(name, proposal)| (name, proposal.encode())));
     for (_, proposal) in proposals() {
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
     }
 }
 
 #[test]
-fn responses_keep_their_bytes() {
-    stay(
+fn response_encoding_is_stable() {
+    assert_golden(
         "responses.txt",
         responses().into_iter().map(|(name, response)| (name, response.encode())),
     );
@@ -209,19 +209,19 @@ fn responses_keep_their_bytes() {
 }
 
 #[test]
-fn rows_keep_their_bytes() {
+fn row_encoding_is_stable() {
     let value = Bytes::from_static(b"\x00\xff");
     let header = Header {
-        value: ValuePlace::of(&value),
+        value: ValueLocation::new(&value),
         kind: Kind::Json,
         content_type: Some("a/b".to_owned()),
         metadata: vec![("n".to_owned(), "v".to_owned())],
         revision: 300,
         create_revision: 2,
-        created_at_ms: STAMP - 1,
-        updated_at_ms: STAMP,
+        created_at_ms: TIME - 1,
+        updated_at_ms: TIME,
         timestamp_ms: None,
-        expires_at_ms: Some(STAMP + 1),
+        expires_at_ms: Some(TIME + 1),
     };
     let record = Record { header, value };
     let tenant = Tenant {
@@ -236,14 +236,14 @@ fn rows_keep_their_bytes() {
         bytes: 300,
         rows: 2,
         expired: 1,
-        remembered: 0,
+        request_bytes: 0,
         tombstones: 0,
         tombstones_from_ms: 0,
     };
-    let applied = Applied { term: 5, index: 9 };
-    let value = Bytes::from(vec![b'v'; INLINE_BYTES + 1]);
+    let applied = EntryId { term: 5, index: 9 };
+    let value = Bytes::from(vec![b'v'; MAX_INLINE_BYTES + 1]);
     let header = Header {
-        value: ValuePlace::of(&value),
+        value: ValueLocation::new(&value),
         expires_at_ms: None,
         content_type: None,
         metadata: Vec::new(),
@@ -256,20 +256,20 @@ fn rows_keep_their_bytes() {
         ("tenant", tenant.encode()),
         ("settings", encode_settings(&full_status())),
         ("number", encode_number(300)),
-        ("tokens", encode_tokens(&[(1, (2, STAMP)), (3, (4, 0))].into())),
+        ("tokens", encode_tokens(&[(1, (2, TIME)), (3, (4, 0))].into())),
         ("applied", encode_applied(applied)),
         ("membership", encode_membership(applied, &Bytes::from_static(b"members"))),
         ("usage", usage.encode()),
         ("digest", Digest::default().encode()),
     ];
-    stay("rows.txt", rows.into_iter());
+    assert_golden("rows.txt", rows.into_iter());
     for record in [record, large] {
         let header = Header::decode(&record.header.encode()).unwrap();
-        let apart = header.is_apart().then(|| record.value.clone());
+        let separate = header.is_separate().then(|| record.value.clone());
         assert_eq!(header.value_length(), record.value.len() as u64);
         assert_eq!(header.charge("key"), record.charge("key"));
-        assert_eq!(header.refuse(apart.as_deref()), None);
-        assert_eq!(header.with(apart), record);
+        assert_eq!(header.value_mismatch(separate.as_deref()), None);
+        assert_eq!(header.into_record(separate), record);
     }
     assert_eq!(Tenant::decode(TenantId(9), &tenant.encode()).unwrap(), tenant);
 }
@@ -280,9 +280,9 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_field_of_a_newer_program_is_skipped() {
+fn unknown_field_is_skipped() {
     let proposal = Proposal {
-        stamp_ms: STAMP,
+        time_ms: TIME,
         command: put("k", "v"),
     };
     let longer = [proposal.encode().as_ref(), &field(15, b"later"), &[14 << 3, 7]].concat();
@@ -290,7 +290,7 @@ fn a_field_of_a_newer_program_is_skipped() {
 }
 
 #[test]
-fn a_command_of_a_newer_program_is_an_error() {
+fn unknown_command_is_an_error() {
     let newer = |what| Err(DecodeError::Newer { what });
     let proposal = |command: &[u8]| Proposal::decode(&[&[2], field(2, command).as_slice()].concat().into());
     assert_eq!(proposal(&field(15, b"later")), newer("command"));
@@ -311,7 +311,7 @@ fn a_command_of_a_newer_program_is_an_error() {
 }
 
 #[test]
-fn bytes_of_the_first_format_are_refused_in_words() {
+fn format_1_is_refused_with_a_remedy() {
     let error = Proposal::decode(&Bytes::from_static(&[1, 0, 1])).unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -320,14 +320,14 @@ fn bytes_of_the_first_format_are_refused_in_words() {
 }
 
 #[test]
-fn a_value_shares_the_memory_of_the_entry() {
+fn value_shares_the_entry_buffer() {
     let bytes = Proposal {
-        stamp_ms: STAMP,
+        time_ms: TIME,
         command: put("k", &"v".repeat(1_000)),
     }
     .encode();
     let proposal = Proposal::decode(&bytes).unwrap();
-    let Some(Operation::Put(put)) = proposal.command.operation() else {
+    let Some(Operation::Put(put)) = proposal.command.single_operation() else {
         panic!("{proposal:?}")
     };
     assert!(bytes.as_ptr_range().contains(&put.value.as_ptr()));
@@ -335,20 +335,20 @@ fn a_value_shares_the_memory_of_the_entry() {
 
 /// Whatever arrives, decoding ends in a value or an error, never in a panic.
 #[test]
-fn cut_and_damaged_bytes_are_errors() {
+fn truncated_and_corrupt_input_never_panics() {
     let encoded = commands()
         .into_iter()
-        .map(|(_, command)| Proposal { stamp_ms: STAMP, command }.encode());
+        .map(|(_, command)| Proposal { time_ms: TIME, command }.encode());
     for bytes in encoded {
         for end in 0..bytes.len() {
             assert!(Proposal::decode(&bytes.slice(..end)).is_err(), "cut at {end}: {}", hex(&bytes));
         }
         let longer = Bytes::from([bytes.as_ref(), &[0]].concat());
         assert!(Proposal::decode(&longer).is_err(), "no field has number 0");
-        for place in 0..bytes.len() {
+        for index in 0..bytes.len() {
             for value in [0, 1, 0x7f, 0x80, 0xff] {
                 let mut damaged = bytes.to_vec();
-                damaged[place] = value;
+                damaged[index] = value;
                 if let Ok(proposal) = Proposal::decode(&Bytes::from(damaged)) {
                     assert_eq!(Proposal::decode(&proposal.encode()).as_ref(), Ok(&proposal));
                 }

@@ -1,22 +1,22 @@
 //! The feature level: it rises one by one, and a program goes on with no data above what it knows.
 
 use super::*;
-use crate::state::snapshot::{Frames, Intake, SnapshotError};
+use crate::state::snapshot::{SnapshotError, SnapshotReceiver, SnapshotStream};
 
-const WORDS: &str = "this data is of feature level 2, this program knows up to 1: run kvnode of a version that knows level 2";
+const NEWER_LEVEL_ERROR: &str = "this data is of feature level 2, this program knows up to 1: run kvnode of a version that knows level 2";
 
 fn raise(level: u32) -> Command {
     Command::RaiseLevel { level: Level(level) }
 }
 
 /// A machine that knows up to this level, over what is in the directory.
-fn knowing(directory: &Path, level: Level) -> Result<(Machine<FjallStore>, Views), StoreError> {
-    Machine::open_knowing(FjallStore::open(directory).unwrap(), level)
+fn open_up_to(directory: &Path, level: Level) -> Result<(Machine<FjallStore>, Views), StoreError> {
+    Machine::open_with_max_level(FjallStore::open(directory).unwrap(), level)
 }
 
 #[test]
-fn a_new_group_is_of_the_first_level_and_rises_one_by_one() {
-    let mut shard = Shard::new();
+fn level_starts_at_first_and_rises_in_single_steps() {
+    let mut shard = TestShard::new();
     assert_eq!(shard.view().level(), Level::FIRST);
     assert_eq!(shard.run(raise(3)), refused(Refusal::LevelSkipped { level: Level(1) }));
     assert_eq!(shard.run(raise(1)), Response::Level(Level(1)));
@@ -29,26 +29,26 @@ fn a_new_group_is_of_the_first_level_and_rises_one_by_one() {
 }
 
 #[test]
-fn rows_of_a_higher_level_are_refused_and_stay_as_they_are() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn rows_of_a_higher_level_are_refused_and_left_unmodified() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("k", "v");
     shard.run(raise(2));
     let directory = shard.close();
     let before = dump(directory.path());
     for _ in 0..2 {
-        let error = knowing(directory.path(), Level::FIRST).err().unwrap();
-        assert_eq!(error.to_string(), WORDS);
+        let error = open_up_to(directory.path(), Level::FIRST).err().unwrap();
+        assert_eq!(error.to_string(), NEWER_LEVEL_ERROR);
         assert!(!error.is_damage(), "a newer program reads it");
         assert_eq!(dump(directory.path()), before);
     }
-    let (_machine, views) = knowing(directory.path(), Level::NEWEST).unwrap();
+    let (_machine, views) = open_up_to(directory.path(), Level::NEWEST).unwrap();
     assert_eq!(views.latest().level(), Level(2));
 }
 
 #[test]
-fn an_entry_that_raises_above_what_is_known_is_not_applied() {
+fn raise_to_an_unsupported_level_is_not_applied() {
     let directory = tempfile::tempdir().unwrap();
-    let (mut machine, views) = knowing(directory.path(), Level::FIRST).unwrap();
+    let (mut machine, views) = open_up_to(directory.path(), Level::FIRST).unwrap();
     let first = entry(1, START, put_tenant("acme", TenantLimits::default()));
     machine.apply(vec![first]).unwrap();
     drop((machine, views));
@@ -62,34 +62,37 @@ fn an_entry_that_raises_above_what_is_known_is_not_applied() {
     };
     // The same again when it is started again.
     for _ in 0..2 {
-        let (mut machine, views) = knowing(directory.path(), Level::FIRST).unwrap();
-        assert_eq!(machine.apply(entries()).unwrap_err().to_string(), WORDS);
+        let (mut machine, views) = open_up_to(directory.path(), Level::FIRST).unwrap();
+        assert_eq!(machine.apply(entries()).unwrap_err().to_string(), NEWER_LEVEL_ERROR);
         assert_eq!(views.latest().applied().unwrap().index, 1);
         assert!(machine.apply(entries()).is_err(), "it takes no more");
         drop((machine, views));
         assert_eq!(dump(directory.path()), before);
     }
-    let (mut machine, views) = knowing(directory.path(), Level::NEWEST).unwrap();
+    let (mut machine, views) = open_up_to(directory.path(), Level::NEWEST).unwrap();
     machine.apply(entries()).unwrap();
     assert_eq!((views.latest().level(), views.latest().revision()), (Level(2), 3));
 }
 
 #[test]
-fn a_snapshot_of_a_higher_level_is_refused_by_its_heading() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn snapshot_of_a_higher_level_is_refused_at_its_header() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(raise(2));
-    let heading = Frames::new(shard.view(), OWN).unwrap().next().unwrap().unwrap();
-    let begin = |known| {
-        let mut made = false;
+    let header = SnapshotStream::new(shard.view(), ORIGIN).unwrap().next().unwrap().unwrap();
+    let begin = |max_level| {
+        let mut created = false;
         let create = || {
-            made = true;
-            Err(StoreError::Alone)
+            created = true;
+            Err(StoreError::NotReplaceable)
         };
-        let begun = Intake::begin(&heading, OWN, known, create, Arc::new(|_| ()));
-        (begun.err().unwrap(), made)
+        let result = SnapshotReceiver::begin(&header, ORIGIN, max_level, create, Arc::new(|_| ()));
+        (result.err().unwrap(), created)
     };
-    let (error, made) = begin(Level::FIRST);
-    assert_eq!(error.to_string(), WORDS);
-    assert!(!made, "no place was made for its rows");
-    assert!(matches!(begin(Level::NEWEST), (SnapshotError::Store(StoreError::Alone), true)));
+    let (error, created) = begin(Level::FIRST);
+    assert_eq!(error.to_string(), NEWER_LEVEL_ERROR);
+    assert!(!created, "no place was made for its rows");
+    assert!(matches!(
+        begin(Level::NEWEST),
+        (SnapshotError::Store(StoreError::NotReplaceable), true)
+    ));
 }

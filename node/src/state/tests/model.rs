@@ -25,15 +25,15 @@ impl Row {
 }
 
 #[derive(Clone)]
-struct Range {
+struct PendingRange {
     tenant: u32,
     prefix: String,
     revision: u64,
-    at: u64,
+    time_ms: u64,
     deleted: u64,
 }
 
-impl Range {
+impl PendingRange {
     fn hides(&self, tenant: u32, key: &str, row: &Row) -> bool {
         self.tenant == tenant && key.starts_with(&self.prefix) && row.revision < self.revision
     }
@@ -43,7 +43,7 @@ impl Range {
 struct Model {
     rows: BTreeMap<(u32, String), Row>,
     /// Range deletes that are not finished, the oldest first.
-    ranges: Vec<Range>,
+    ranges: Vec<PendingRange>,
     revision: u64,
     clock: u64,
 }
@@ -58,15 +58,15 @@ impl Model {
     }
 
     fn live(&self, tenant: u32, now: u64) -> Vec<(String, Row)> {
-        let mine = self.rows.iter().filter(|((owner, _), row)| *owner == tenant && row.live(now));
-        let seen = mine.filter(|((_, key), row)| !self.hides(tenant, key, row));
-        seen.map(|((_, key), row)| (key.clone(), row.clone())).collect()
+        let owned = self.rows.iter().filter(|((owner, _), row)| *owner == tenant && row.live(now));
+        let visible = owned.filter(|((_, key), row)| !self.hides(tenant, key, row));
+        visible.map(|((_, key), row)| (key.clone(), row.clone())).collect()
     }
 
     /// Hidden records count until they are removed.
-    fn counted(&self, tenant: u32, now: u64) -> u64 {
-        let mine = self.rows.iter().filter(|((owner, _), row)| *owner == tenant && row.live(now));
-        mine.count() as u64
+    fn key_count(&self, tenant: u32, now: u64) -> u64 {
+        let owned = self.rows.iter().filter(|((owner, _), row)| *owner == tenant && row.live(now));
+        owned.count() as u64
     }
 
     fn hides(&self, tenant: u32, key: &str, row: &Row) -> bool {
@@ -78,11 +78,11 @@ impl Model {
     }
 
     /// Removes a record that is absent: it has expired, or a range delete hides it. The first that does counts it, if it was there then.
-    fn bury(&mut self, id: &(u32, String)) {
+    fn remove_absent(&mut self, id: &(u32, String)) {
         let Some(row) = self.rows.remove(id) else { return };
         self.revision += 1;
         if let Some(range) = self.ranges.iter_mut().find(|range| range.hides(id.0, &id.1, &row))
-            && row.live(range.at)
+            && row.live(range.time_ms)
         {
             range.deleted += 1;
         }
@@ -92,7 +92,7 @@ impl Model {
     fn touch(&mut self, tenant: u32, key: &str) {
         let id = (tenant, key.to_owned());
         if self.rows.get(&id).is_some_and(|row| self.hides(tenant, key, row)) {
-            self.bury(&id);
+            self.remove_absent(&id);
         }
     }
 
@@ -101,11 +101,11 @@ impl Model {
             return refused(Refusal::TooManyRangeDeletes { limit: 16 });
         }
         self.revision += 1;
-        self.ranges.push(Range {
+        self.ranges.push(PendingRange {
             tenant,
             prefix: prefix.to_owned(),
             revision: self.revision,
-            at: now,
+            time_ms: now,
             deleted: 0,
         });
         range_deleted(self.revision, 0, true)
@@ -115,23 +115,23 @@ impl Model {
         for key in keys {
             self.touch(tenant, key);
         }
-        let Some(at) = self.ranges.iter().position(|range| range.revision == revision) else {
+        let Some(index) = self.ranges.iter().position(|range| range.revision == revision) else {
             return swept(0, false);
         };
-        let deleted = self.ranges[at].deleted;
+        let deleted = self.ranges[index].deleted;
         if !more {
-            let range = self.ranges.remove(at);
-            let mut left = self.rows.iter();
+            let range = self.ranges.remove(index);
+            let mut rows = self.rows.iter();
             assert!(
-                !left.any(|((owner, key), row)| range.hides(*owner, key, row)),
+                !rows.any(|((owner, key), row)| range.hides(*owner, key, row)),
                 "deleted records are back"
             );
         }
         range_deleted(revision, deleted, more)
     }
 
-    fn apply(&mut self, stamp: u64, command: &Command) -> Response {
-        self.clock = self.clock.max(stamp);
+    fn apply(&mut self, time_ms: u64, command: &Command) -> Response {
+        self.clock = self.clock.max(time_ms);
         let now = self.clock;
         match command {
             Command::Write(write) => self.write(now, write),
@@ -146,7 +146,7 @@ impl Model {
                 let more = due.len() > limit.rows as usize;
                 due.truncate(limit.rows as usize);
                 for (_, id) in &due {
-                    self.bury(id);
+                    self.remove_absent(id);
                 }
                 swept(due.len() as u32, more)
             }
@@ -165,50 +165,50 @@ impl Model {
         for (check, number) in write.checks.iter().zip(0..) {
             self.touch(write.tenant.0, &check.key);
             let live = self.rows.get(&(write.tenant.0, check.key.clone())).filter(|row| row.live(now));
-            if let Some(refusal) = Model::unmet(check.condition, live) {
-                return not_written(Part::Check(number), refusal);
+            if let Some(refusal) = Model::check_condition(check.condition, live) {
+                return not_written(WritePart::Check(number), refusal);
             }
         }
         let before = self.clone();
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for (operation, number) in write.operations.iter().zip(0..) {
-            let answer = if let Operation::Put(put) = operation {
-                self.put(now, write.tenant.0, put).map(Done::Put)
+            let result = if let Operation::Put(put) = operation {
+                self.put(now, write.tenant.0, put).map(OpResponse::Put)
             } else if let Operation::Delete(delete) = operation {
-                self.delete(now, write.tenant.0, delete).map(Done::Deleted)
+                self.delete(now, write.tenant.0, delete).map(OpResponse::Delete)
             } else {
                 panic!("{operation:?} is not part of the model")
             };
-            match answer {
+            match result {
                 Err(refusal) if write.all_or_nothing => {
                     *self = before;
-                    return not_written(Part::Operation(number), refusal);
+                    return not_written(WritePart::Operation(number), refusal);
                 }
-                answer => answers.push(answer),
+                result => results.push(result),
             }
         }
-        Response::Written { answers }
+        Response::Written { results }
     }
 
-    fn put(&mut self, now: u64, tenant: u32, put: &Put) -> Result<Written, Refusal> {
+    fn put(&mut self, now: u64, tenant: u32, put: &Put) -> Result<PutResult, Refusal> {
         let (key, value) = (&put.key, &put.value);
         self.touch(tenant, key);
         let id = (tenant, key.clone());
         let stored = self.rows.get(&id).cloned();
         let live = stored.clone().filter(|row| row.live(now));
-        if let Some(refusal) = Model::unmet(put.condition, live.as_ref()) {
+        if let Some(refusal) = Model::check_condition(put.condition, live.as_ref()) {
             return Err(refusal);
         }
-        if live.is_none() && self.counted(tenant, now) >= KEYS {
+        if live.is_none() && self.key_count(tenant, now) >= KEYS {
             return Err(Refusal::KeyCountExceeded {
                 limit: KEYS,
-                expired_waiting: self.has_ranges(tenant),
+                sweep_pending: self.has_ranges(tenant),
             });
         }
         let used = self.bytes(tenant);
         let old = stored.as_ref().map_or(0, |row| (key.len() + row.value.len()) as u64);
-        let wanted = used - old + (key.len() + value.len()) as u64;
-        if wanted > QUOTA && wanted > used {
+        let required = used - old + (key.len() + value.len()) as u64;
+        if required > QUOTA && required > used {
             let others = self
                 .rows
                 .iter()
@@ -216,8 +216,8 @@ impl Model {
             return Err(Refusal::StorageQuotaExceeded {
                 limit: QUOTA,
                 used,
-                wanted,
-                expired_waiting: others || self.has_ranges(tenant),
+                required,
+                sweep_pending: others || self.has_ranges(tenant),
             });
         }
         self.revision += 1;
@@ -231,63 +231,63 @@ impl Model {
             expires,
         };
         self.rows.insert(id, row);
-        Ok(Written {
+        Ok(PutResult {
             revision: self.revision,
             created: live.is_none(),
             expires_at_ms: expires,
         })
     }
 
-    fn delete(&mut self, now: u64, tenant: u32, delete: &Delete) -> Result<Deletion, Refusal> {
+    fn delete(&mut self, now: u64, tenant: u32, delete: &Delete) -> Result<DeleteResult, Refusal> {
         let id = (tenant, delete.key.clone());
         self.touch(tenant, &delete.key);
         let live = self.rows.get(&id).cloned().filter(|row| row.live(now));
-        if let Some(refusal) = Model::unmet(delete.condition, live.as_ref()) {
+        if let Some(refusal) = Model::check_condition(delete.condition, live.as_ref()) {
             return Err(refusal);
         }
         if live.is_none() {
-            return Ok(Deletion { revision: None });
+            return Ok(DeleteResult { revision: None });
         }
         self.rows.remove(&id);
         self.revision += 1;
-        Ok(Deletion {
+        Ok(DeleteResult {
             revision: Some(self.revision),
         })
     }
 
-    fn unmet(condition: Condition, live: Option<&Row>) -> Option<Refusal> {
+    fn check_condition(condition: Condition, live: Option<&Row>) -> Option<Refusal> {
         let current = live.map_or(0, |row| row.revision);
         let met = match condition {
             Condition::None => true,
             Condition::Present => live.is_some(),
             Condition::Absent => live.is_none(),
-            Condition::Revision(wanted) => current == wanted,
+            Condition::Revision(expected) => current == expected,
         };
         (!met).then_some(Refusal::PreconditionFailed { current })
     }
 }
 
-fn key(random: &mut Rng) -> String {
-    "k".repeat(1 + random.u64(..9) as usize)
+fn key(rng: &mut Rng) -> String {
+    "k".repeat(1 + rng.u64(..9) as usize)
 }
 
-fn condition(random: &mut Rng, revision: u64) -> Condition {
-    match random.u64(..8) {
+fn condition(rng: &mut Rng, revision: u64) -> Condition {
+    match rng.u64(..8) {
         0 => Condition::Present,
         1 => Condition::Absent,
-        2 => Condition::Revision(revision.saturating_sub(random.u64(..5))),
+        2 => Condition::Revision(revision.saturating_sub(rng.u64(..5))),
         _ => Condition::None,
     }
 }
 
-fn operation(random: &mut Rng, revision: u64) -> Operation {
-    let (key, condition) = (key(random), condition(random, revision));
-    if random.u64(..5) == 0 {
+fn operation(rng: &mut Rng, revision: u64) -> Operation {
+    let (key, condition) = (key(rng), condition(rng, revision));
+    if rng.u64(..5) == 0 {
         return Operation::Delete(Delete { key, condition });
     }
-    let put = super::plain(&key, &"v".repeat(random.u64(..20) as usize));
-    let ttl = if random.u64(..2) == 0 {
-        Ttl::For(1_000 + random.u64(..3) * 500)
+    let put = super::new_put(&key, &"v".repeat(rng.u64(..20) as usize));
+    let ttl = if rng.u64(..2) == 0 {
+        Ttl::For(1_000 + rng.u64(..3) * 500)
     } else {
         Ttl::Never
     };
@@ -295,55 +295,55 @@ fn operation(random: &mut Rng, revision: u64) -> Operation {
 }
 
 /// Half of the writes have one operation, the others up to six, and some checks.
-fn command(random: &mut Rng, revision: u64, view: &View) -> Command {
-    let tenant = TenantId(1 + random.u64(..TENANTS.len() as u64) as u32);
-    match random.u64(..12) {
+fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
+    let tenant = TenantId(1 + rng.u64(..TENANTS.len() as u64) as u32);
+    match rng.u64(..12) {
         0 => Command::Sweep {
-            limit: Bound::rows(random.u64(..4) as u32),
+            limit: WorkLimit::rows(rng.u64(..4) as u32),
         },
         10 => Command::DeleteRange {
             tenant,
-            prefix: "k".repeat(random.u64(..8) as usize),
+            prefix: "k".repeat(rng.u64(..8) as usize),
         },
         // As its proposer has looked, while other commands came in between.
-        11 => match view.hidden(tenant, None, random.u64(..4) as usize).unwrap() {
+        11 => match view.hidden_keys(tenant, None, rng.u64(..4) as usize).unwrap() {
             Some(hidden) => Command::reap_range(tenant, hidden),
-            None => Command::one(tenant, operation(random, revision)),
+            None => Command::single(tenant, operation(rng, revision)),
         },
         1..=4 => Command::Write(Write {
             tenant,
             request: None,
-            checks: (0..random.u64(..3))
+            checks: (0..rng.u64(..3))
                 .map(|_| Check {
-                    key: key(random),
-                    condition: condition(random, revision),
+                    key: key(rng),
+                    condition: condition(rng, revision),
                 })
                 .collect(),
-            operations: (0..random.u64(..7)).map(|_| operation(random, revision)).collect(),
-            all_or_nothing: random.u64(..2) == 0,
+            operations: (0..rng.u64(..7)).map(|_| operation(rng, revision)).collect(),
+            all_or_nothing: rng.u64(..2) == 0,
             otherwise: None,
             victims: Vec::new(),
         }),
-        _ => Command::one(tenant, operation(random, revision)),
+        _ => Command::single(tenant, operation(rng, revision)),
     }
 }
 
 #[test]
-fn random_commands_agree_with_the_model() {
-    let given = std::env::var("KVFLEET_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    let seeds = given.map_or(1..=6, |seed| seed..=seed);
+fn random_commands_match_the_model() {
+    let fixed_seed = std::env::var("KVFLEET_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
+    let seeds = fixed_seed.map_or(1..=6, |seed| seed..=seed);
     for seed in seeds {
         println!("KVFLEET_SEED={seed}");
-        agree(&mut Rng::with_seed(seed));
+        run_model(&mut Rng::with_seed(seed));
     }
 }
 
-fn agree(random: &mut Rng) {
+fn run_model(rng: &mut Rng) {
     let limits = limits(|limits| {
         limits.quota_storage = QUOTA;
         limits.quota_keys = KEYS;
     });
-    let mut shard = Shard::new();
+    let mut shard = TestShard::new();
     for name in TENANTS {
         shard.run(put_tenant(name, limits.clone()));
     }
@@ -352,34 +352,38 @@ fn agree(random: &mut Rng) {
         clock: START,
         ..Model::default()
     };
-    let mut stamp = START;
+    let mut time_ms = START;
     for round in 0..150 {
         let view = shard.view();
-        let mut inputs = Vec::new();
+        let mut entries = Vec::new();
         let mut expected = Vec::new();
-        for _ in 0..=random.u64(..8) {
-            stamp += random.u64(..400);
+        for _ in 0..=rng.u64(..8) {
+            time_ms += rng.u64(..400);
             // A leader's stamp may lie behind an earlier one.
-            let stamped = stamp - random.u64(..300).min(stamp - START);
-            let command = command(random, model.revision, &view);
-            expected.push(model.apply(stamped, &command));
+            let entry_ms = time_ms - rng.u64(..300).min(time_ms - START);
+            let command = command(rng, model.revision, &view);
+            expected.push(model.apply(entry_ms, &command));
             shard.index += 1;
-            inputs.push(entry(shard.index, stamped, command));
+            entries.push(entry(shard.index, entry_ms, command));
         }
         drop(view);
-        assert_eq!(shard.machine.apply(inputs.clone()).unwrap(), expected, "round {round}: {inputs:?}");
+        assert_eq!(
+            shard.machine.apply(entries.clone()).unwrap(),
+            expected,
+            "round {round}: {entries:?}"
+        );
         if round % 50 == 49 {
             shard = shard.reopen();
         }
         // A reader's clock may be ahead of the log's.
-        let now = model.clock + random.u64(..800);
+        let now = model.clock + rng.u64(..800);
         compare(&shard.view(), &model, now);
-        early_look(random, &shard.view(), &model, now);
+        check_precheck(rng, &shard.view(), &model, now);
     }
 }
 
 fn compare(view: &View, model: &Model, now: u64) {
-    assert_eq!((view.revision(), view.stamp_ms()), (model.revision, model.clock));
+    assert_eq!((view.revision(), view.clock_ms()), (model.revision, model.clock));
     let earliest = model.rows.values().filter_map(|row| row.expires).min();
     let horizon = now + 10_000;
     assert!(
@@ -394,27 +398,27 @@ fn compare(view: &View, model: &Model, now: u64) {
     for tenant in 1..=TENANTS.len() as u32 {
         let live = model.live(tenant, now);
         let used = view.used(TenantId(tenant), now).unwrap();
-        assert_eq!((used.storage, used.keys), (model.bytes(tenant), model.counted(tenant, now)));
-        let (found, _) = page(view, TenantId(tenant), &ScanRange::default(), items(100), now).unwrap();
-        let seen: Vec<_> = found.into_iter().map(|(key, record)| (key, plain(record))).collect();
-        assert_eq!(seen, live);
+        assert_eq!((used.storage, used.keys), (model.bytes(tenant), model.key_count(tenant, now)));
+        let (found, _) = page(view, TenantId(tenant), &ScanRange::default(), max_items(100), now).unwrap();
+        let rows: Vec<_> = found.into_iter().map(|(key, record)| (key, to_row(record))).collect();
+        assert_eq!(rows, live);
         for (key, row) in live {
-            assert_eq!(view.get(TenantId(tenant), &key, now).unwrap().map(plain), Some(row));
+            assert_eq!(view.get(TenantId(tenant), &key, now).unwrap().map(to_row), Some(row));
         }
     }
 }
 
 /// What is seen before a write is proposed is what the state machine would decide.
-fn early_look(random: &mut Rng, view: &View, model: &Model, now: u64) {
+fn check_precheck(rng: &mut Rng, view: &View, model: &Model, now: u64) {
     for (tenant, name) in (1..).zip(TENANTS) {
-        let Operation::Put(put) = operation(random, 0) else { continue };
+        let Operation::Put(put) = operation(rng, 0) else { continue };
         let condition = Condition::None;
         let put = Put { condition, ..put };
-        let tenant_now = view.tenant(name).unwrap();
-        let look = put.look_at_quota(view, &tenant_now, now).unwrap();
+        let current = view.tenant(name).unwrap();
+        let precheck = put.precheck_quota(view, &current, now).unwrap();
         let decision = model.clone().put(now, tenant, &put).map(drop);
-        assert_eq!(look, decision, "{put:?}");
-        if view.has_room(&tenant_now, put.charge()).is_ok() {
+        assert_eq!(precheck, decision, "{put:?}");
+        if view.check_quota(&current, put.charge()).is_ok() {
             assert_eq!(
                 decision,
                 Ok(()),
@@ -424,7 +428,7 @@ fn early_look(random: &mut Rng, view: &View, model: &Model, now: u64) {
     }
 }
 
-fn plain(record: Record) -> Row {
+fn to_row(record: Record) -> Row {
     Row {
         value: String::from_utf8(record.value.to_vec()).unwrap(),
         revision: record.revision,

@@ -7,8 +7,8 @@ fn written(revision: u64, created: bool) -> Response {
 }
 
 #[test]
-fn writes_take_revisions_and_no_ops_and_refusals_take_none() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn only_effective_writes_take_a_revision() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     assert_eq!(shard.view().revision(), 1, "the tenant took the first revision");
     assert_eq!(shard.put("a", "1"), written(2, true));
     assert_eq!(
@@ -29,8 +29,8 @@ fn writes_take_revisions_and_no_ops_and_refusals_take_none() {
 }
 
 #[test]
-fn a_record_comes_back_as_it_was_written() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn record_round_trips_across_a_restart() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     let put = Put {
         key: "dir/é".to_owned(),
         value: Bytes::from((0..=255).cycle().take(5_000).collect::<Vec<u8>>()),
@@ -41,12 +41,12 @@ fn a_record_comes_back_as_it_was_written() {
         condition: Condition::Absent,
     };
     shard.run(put_to(ACME, put.clone()));
-    shard.pass(10);
+    shard.advance(10);
     shard.put("other", "");
     let shard = shard.reopen();
     let record = shard.view().get(ACME, "dir/é", shard.now_ms).unwrap().unwrap();
     let header = Header {
-        value: ValuePlace::of(&put.value),
+        value: ValueLocation::new(&put.value),
         kind: put.kind,
         content_type: put.content_type,
         metadata: put.metadata,
@@ -63,10 +63,10 @@ fn a_record_comes_back_as_it_was_written() {
 }
 
 #[test]
-fn an_overwrite_keeps_the_birth_and_moves_the_rest() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn overwrite_keeps_only_the_creation_revision_and_time() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_with("a", "1", Ttl::For(5_000), Condition::None));
-    shard.pass(100);
+    shard.advance(100);
     shard.run(put_with("a", "2", Ttl::Never, Condition::Present));
     let record = shard.view().get(ACME, "a", shard.now_ms).unwrap().unwrap();
     assert_eq!((record.create_revision, record.created_at_ms), (2, START));
@@ -74,14 +74,14 @@ fn an_overwrite_keeps_the_birth_and_moves_the_rest() {
         (record.revision, record.updated_at_ms, record.expires_at_ms),
         (3, START + 100, None)
     );
-    shard.pass(10_000);
+    shard.advance(10_000);
     assert_eq!(shard.value("a").as_deref(), Some("2"), "the first expiry is forgotten");
     assert_eq!(shard.sweep(10), swept(0, false));
 }
 
 #[test]
-fn conditions_compare_with_what_is_visible() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn conditions_are_checked_against_the_live_record() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     let mut attempt = |key: &str, condition| shard.run(put_with(key, "v", Ttl::Never, condition));
     assert_eq!(attempt("a", Condition::Present), unmet(0));
     assert_eq!(attempt("a", Condition::Revision(9)), unmet(0));
@@ -96,7 +96,7 @@ fn conditions_compare_with_what_is_visible() {
 
 #[test]
 fn lengths_are_refused_one_past_the_limit() {
-    let mut shard = Shard::with(limits(|limits| {
+    let mut shard = TestShard::with_tenant(limits(|limits| {
         limits.max_key_length = 4;
         limits.max_value_size = 5;
         limits.max_metadata_size = 6;
@@ -110,7 +110,7 @@ fn lengths_are_refused_one_past_the_limit() {
             ACME,
             Put {
                 metadata,
-                ..plain("m", "1")
+                ..new_put("m", "1")
             },
         )
     };
@@ -119,23 +119,23 @@ fn lengths_are_refused_one_past_the_limit() {
 }
 
 #[test]
-fn a_key_never_has_more_than_2048_bytes() {
-    let mut shard = Shard::with(limits(|limits| limits.max_key_length = 2_048));
+fn key_is_limited_to_2048_bytes() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_key_length = 2_048));
     assert_eq!(shard.put(&"é".repeat(1_024), "v"), written(2, true));
     assert_eq!(shard.put(&"é".repeat(1_025), "v"), refused(Refusal::KeyTooLong { limit: 2_048 }));
 }
 
 #[test]
-fn a_value_of_eight_mebibytes_fits() {
-    let mut shard = Shard::with(limits(|limits| limits.max_value_size = 8 << 20));
+fn value_of_8_mib_is_accepted() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = 8 << 20));
     let value = "x".repeat(8 << 20);
     assert_eq!(shard.put("big", &value), written(2, true));
     assert_eq!(shard.reopen().value("big"), Some(value));
 }
 
 #[test]
-fn access_modes_refuse_writes_and_leave_reads_alone() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn restricted_access_modes_refuse_writes_and_keep_records() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("a", "1");
     for (access, refusal) in [
         (Access::ReadOnly, Refusal::TenantReadOnly),
@@ -147,13 +147,13 @@ fn access_modes_refuse_writes_and_leave_reads_alone() {
     }
     shard.run(put_tenant("acme", TenantLimits::default()));
     assert_eq!(shard.value("a").as_deref(), Some("1"));
-    assert_eq!(shard.run(put_to(TenantId(99), plain("a", "3"))), refused(Refusal::TenantUnknown));
+    assert_eq!(shard.run(put_to(TenantId(99), new_put("a", "3"))), refused(Refusal::TenantUnknown));
 }
 
 /// covers row 104
 #[test]
 fn tenants_do_not_see_each_other() {
-    let mut shard = Shard::with(TenantLimits::default());
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_tenant("other", TenantLimits::default()));
     shard.put("k", "mine");
     let condition = Condition::Absent;
@@ -161,18 +161,18 @@ fn tenants_do_not_see_each_other() {
         TenantId(2),
         Put {
             condition,
-            ..plain("k", "theirs")
+            ..new_put("k", "theirs")
         },
     ));
     shard.run(delete("k"));
     assert_eq!(shard.value("k"), None);
     assert_eq!(shard.view().get(TenantId(2), "k", shard.now_ms).unwrap().unwrap().value, "theirs");
-    assert_eq!(shard.used(), (0, 0));
+    assert_eq!(shard.usage(), (0, 0));
 }
 
 #[test]
 fn entries_of_one_batch_see_each_other() {
-    let mut shard = Shard::with(TenantLimits::default());
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     let commands = [
         put_with("a", "1", Ttl::Never, Condition::Absent),
         put_with("a", "2", Ttl::Never, Condition::Revision(2)),
@@ -183,12 +183,12 @@ fn entries_of_one_batch_see_each_other() {
     let expected = [written(2, true), written(3, false), deleted(Some(4)), unmet(0), written(5, true)];
     assert_eq!(shard.run_all(commands), expected);
     assert_eq!(shard.value("a").as_deref(), Some("4"));
-    assert_eq!(shard.used(), (2, 1));
+    assert_eq!(shard.usage(), (2, 1));
 }
 
 #[tokio::test]
-async fn a_view_keeps_its_moment_and_news_of_the_next_arrives() {
-    let mut shard = Shard::with(TenantLimits::default());
+async fn view_is_immutable_and_waiters_get_the_next() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("a", "1");
     let before = shard.view();
     let waiting = tokio::spawn({
@@ -210,25 +210,25 @@ async fn a_view_keeps_its_moment_and_news_of_the_next_arrives() {
 }
 
 #[tokio::test]
-async fn a_batch_wakes_only_who_waits_for_it() {
-    let mut shard = Shard::with(TenantLimits::default());
-    let wait = |views: Views, number: u64, by_index: bool| {
-        tokio::spawn(polled(async move {
+async fn batch_wakes_only_due_waiters() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    let wait = |views: Views, target: u64, by_index: bool| {
+        tokio::spawn(count_polls(async move {
             if by_index {
-                views.wait_applied(number).await.map(drop)
+                views.wait_applied(target).await.map(drop)
             } else {
-                views.wait_revision(number).await
+                views.wait_revision(target).await
             }
         }))
     };
     // The tenant is entry 1 and took revision 1; puts follow.
     let waiting: Vec<_> = [false, true]
         .into_iter()
-        .flat_map(|by_index| [20, 100].map(|number| wait(shard.views.clone(), number, by_index)))
+        .flat_map(|by_index| [20, 100].map(|target| wait(shard.views.clone(), target, by_index)))
         .collect();
     tokio::task::yield_now().await;
-    for number in 2..=100 {
-        shard.put("a", &number.to_string());
+    for target in 2..=100 {
+        shard.put("a", &target.to_string());
         tokio::task::yield_now().await;
     }
     for waiting in waiting {

@@ -14,68 +14,68 @@ fn delete_range(prefix: &str) -> Command {
 }
 
 /// Removes so many records that the oldest range delete hides, as the leader does.
-fn reap(shard: &mut Shard, most: usize) -> Response {
+fn reap(shard: &mut TestShard, max_keys: usize) -> Response {
     let hidden = shard
         .view()
-        .hidden(ACME, None, most)
+        .hidden_keys(ACME, None, max_keys)
         .unwrap()
         .expect("a range delete is not finished");
     shard.run(Command::reap_range(ACME, hidden))
 }
 
 /// Each a record, in writes of a thousand.
-fn fill(shard: &mut Shard<impl Store>, keys: impl Iterator<Item = String>) {
+fn fill(shard: &mut TestShard<impl Store>, keys: impl Iterator<Item = String>) {
     let keys: Vec<_> = keys.collect();
     for keys in keys.chunks(1_000) {
-        let operations = keys.iter().map(|key| Operation::Put(plain(key, "v")));
+        let operations = keys.iter().map(|key| Operation::Put(new_put(key, "v")));
         let write = Write {
             operations: operations.collect(),
-            ..Write::one(ACME, Operation::Put(plain("", "")))
+            ..Write::single(ACME, Operation::Put(new_put("", "")))
         };
         shard.run(Command::Write(write));
     }
 }
 
-fn deletions(shard: &Shard) -> (u64, u64) {
-    let changes = shard.view().changes();
-    (changes.of(ChangeKind::Delete), changes.of(ChangeKind::Expire))
+fn deletions(shard: &TestShard) -> (u64, u64) {
+    let changes = shard.view().change_counts();
+    (changes.get(ChangeKind::Delete), changes.get(ChangeKind::Expire))
 }
 
 /// What every kind of read finds below a prefix.
-fn seen(shard: &Shard, prefix: &str) -> Vec<String> {
+fn visible_keys(shard: &TestShard, prefix: &str) -> Vec<String> {
     let view = shard.view();
     let range = ScanRange {
         prefix: Some(prefix.to_owned()),
         ..ScanRange::default()
     };
-    let (found, _) = page(&view, ACME, &range, items(100), shard.now_ms).unwrap();
+    let (found, _) = page(&view, ACME, &range, max_items(100), shard.now_ms).unwrap();
     let keys: Vec<_> = found.into_iter().map(|(key, _)| key).collect();
-    let every: Vec<_> = (0..10).map(|n| format!("{prefix}{n}")).collect();
-    let mut many = Items::default();
-    view.get_many(ACME, &every, shard.now_ms, &|| true, &mut many).unwrap();
+    let candidates: Vec<_> = (0..10).map(|n| format!("{prefix}{n}")).collect();
+    let mut many = RecordSink::default();
+    view.get_many(ACME, &candidates, shard.now_ms, &|| true, &mut many).unwrap();
     assert_eq!(many.0.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), keys);
-    for key in every {
+    for key in candidates {
         let found = view.get(ACME, &key, shard.now_ms).unwrap().is_some();
         assert_eq!(found, keys.contains(&key), "{key}");
-        let recalled = view.recall(ACME, &key, shard.now_ms).unwrap();
-        assert!(recalled.is_none_or(|record| record.is_some() == found), "{key} from memory");
+        let cached = view.get_cached(ACME, &key, shard.now_ms).unwrap();
+        assert!(cached.is_none_or(|record| record.is_some() == found), "{key} from memory");
     }
     keys
 }
 
 #[test]
-fn a_range_goes_and_leaves_nothing() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn reaped_range_leaves_no_rows() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for key in ["a", "a/0", "a/1", "a/2", "b"] {
         shard.put(key, "v");
     }
     shard.run(put_with("a/3", "v", Ttl::For(1_000), Condition::None));
-    shard.pass(1_000);
+    shard.advance(1_000);
     assert_eq!(shard.run(delete_range("a/")), range_deleted(8, 0, true));
     // One that has expired was not there: three deletions, and an expiry.
     assert_eq!(reap(&mut shard, 10), range_deleted(8, 3, false));
-    assert_eq!((deletions(&shard), shard.used(), shard.view().revision()), ((3, 1), (4, 2), 12));
-    let may_have = |shard: &Shard, prefix: &str| shard.view().may_have(ACME, prefix, shard.now_ms).unwrap();
+    assert_eq!((deletions(&shard), shard.usage(), shard.view().revision()), ((3, 1), (4, 2), 12));
+    let may_have = |shard: &TestShard, prefix: &str| shard.view().may_have_prefix(ACME, prefix, shard.now_ms).unwrap();
     assert!(may_have(&shard, "a") && !may_have(&shard, "a/"));
 
     assert_eq!(shard.run(delete_range("")), range_deleted(13, 0, true));
@@ -92,38 +92,38 @@ fn a_range_goes_and_leaves_nothing() {
 
 /// Whatever is read or written, a record that a range delete hides is not there, before and after a restart.
 #[test]
-fn what_is_not_removed_yet_is_hidden_at_once() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn deleted_range_is_hidden_before_it_is_reaped() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     fill(&mut shard, (0..10).map(|n| format!("a/{n}")));
     shard.run(delete_range("a/"));
     let mut shard = shard.reopen();
-    assert_eq!(seen(&shard, "a/"), [""; 0]);
-    assert_eq!(shard.used().1, 10, "they take room until they are removed");
+    assert_eq!(visible_keys(&shard, "a/"), [""; 0]);
+    assert_eq!(shard.usage().1, 10, "they take room until they are removed");
 
     assert_eq!(shard.run(delete("a/3")), deleted(None));
     assert_eq!(shard.run(put_with("a/4", "new", Ttl::Never, Condition::Present)), unmet(0));
-    let answer = shard.run(put_with("a/5", "new", Ttl::Never, Condition::Absent));
-    let written = accepted(&answer);
+    let response = shard.run(put_with("a/5", "new", Ttl::Never, Condition::Absent));
+    let written = accepted(&response);
     assert!(written.created);
     let record = shard.view().get(ACME, "a/5", shard.now_ms).unwrap().unwrap();
     assert_eq!(record.create_revision, written.revision);
     let guarded = Write {
         checks: vec![check("a/6", Condition::Present)],
-        ..Write::one(ACME, Operation::Put(plain("a/7", "v")))
+        ..Write::single(ACME, Operation::Put(new_put("a/7", "v")))
     };
     assert_eq!(
         shard.run(Command::Write(guarded)),
-        not_written(Part::Check(0), Refusal::PreconditionFailed { current: 0 })
+        not_written(WritePart::Check(0), Refusal::PreconditionFailed { current: 0 })
     );
-    assert_eq!(seen(&shard, "a/"), ["a/5"]);
+    assert_eq!(visible_keys(&shard, "a/"), ["a/5"]);
     // Three were met by writes, one was replaced, and all ten are counted.
     assert_eq!(reap(&mut shard, 10), range_deleted(12, 10, false));
 }
 
 /// The one thing that must hold: what was written after a range delete survives its removal, step by step, over restarts.
 #[test]
-fn a_record_that_is_written_later_survives() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn record_written_after_a_range_delete_survives() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     fill(&mut shard, (0..10).map(|n| format!("a/{n}")));
     assert_eq!(shard.run(delete_range("a/")), range_deleted(12, 0, true));
     let (mut kept, mut writes, mut steps) = (BTreeSet::new(), 0, 0);
@@ -132,65 +132,68 @@ fn a_record_that_is_written_later_survives() {
         kept.insert(key.to_owned());
         writes += 1;
         // A write between the look and the removal.
-        let hidden = shard.view().hidden(ACME, None, 1 + steps % 2).unwrap().unwrap();
+        let hidden = shard.view().hidden_keys(ACME, None, 1 + steps % 2).unwrap().unwrap();
         if let Some(next) = hidden.keys.first().cloned() {
             shard.put(&next, "newer");
             kept.insert(next);
             writes += 1;
         }
-        let answer = shard.run(Command::reap_range(ACME, hidden));
-        assert!(matches!(answer, Response::RangeDeleted(_)), "{answer:?}");
+        let response = shard.run(Command::reap_range(ACME, hidden));
+        assert!(matches!(response, Response::RangeDeleted(_)), "{response:?}");
         steps += 1;
         shard = shard.reopen();
-        assert!(seen(&shard, "a/").iter().eq(&kept), "after step {steps}: {kept:?}");
+        assert!(visible_keys(&shard, "a/").iter().eq(&kept), "after step {steps}: {kept:?}");
         shard.view().scrub().unwrap();
     }
     while shard.view().hides_records(ACME) {
         reap(&mut shard, 2);
     }
-    assert!(seen(&shard, "a/").iter().eq(&kept));
-    assert_eq!(shard.used().1, kept.len() as u64);
+    assert!(visible_keys(&shard, "a/").iter().eq(&kept));
+    assert_eq!(shard.usage().1, kept.len() as u64);
     // The tenant, ten records and their deletions, the range delete, and what was written since: each has a revision.
     assert_eq!(shard.view().revision(), 1 + 10 + 10 + 1 + writes);
 }
 
 /// Two looks at the same time: the one that comes later takes nothing back.
 #[test]
-fn a_removal_that_comes_late_changes_nothing() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn stale_reap_changes_nothing() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     fill(&mut shard, (0..4).map(|n| format!("a/{n}")));
     shard.run(delete_range("a/"));
-    let look = |shard: &Shard, most| shard.view().hidden(ACME, None, most).unwrap().unwrap();
-    let (short, long, whole) = (look(&shard, 1), look(&shard, 3), look(&shard, 4));
+    let hidden = |shard: &TestShard, max_keys| shard.view().hidden_keys(ACME, None, max_keys).unwrap().unwrap();
+    let (short, long, whole) = (hidden(&shard, 1), hidden(&shard, 3), hidden(&shard, 4));
     assert_eq!(shard.run(Command::reap_range(ACME, long.clone())), range_deleted(6, 3, true));
     assert_eq!(shard.run(Command::reap_range(ACME, short)), range_deleted(6, 3, true));
-    assert_eq!(look(&shard, 4).keys, ["a/3"]);
+    assert_eq!(hidden(&shard, 4).keys, ["a/3"]);
     shard.put("a/0", "new");
     assert_eq!(shard.run(Command::reap_range(ACME, whole)), range_deleted(6, 4, false));
     let revision = shard.view().revision();
     assert_eq!(shard.run(Command::reap_range(ACME, long)), swept(0, false));
-    assert_eq!((seen(&shard, "a/"), shard.view().revision()), (vec!["a/0".to_owned()], revision));
+    assert_eq!(
+        (visible_keys(&shard, "a/"), shard.view().revision()),
+        (vec!["a/0".to_owned()], revision)
+    );
 }
 
 /// A record that a range delete hides and that expires before it is removed was deleted; one that had expired before was not.
 #[test]
-fn what_came_first_is_told() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn earlier_of_delete_and_expiry_is_reported() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("a/0", "v");
     shard.run(put_with("a/1", "v", Ttl::For(1_000), Condition::None));
     shard.run(put_with("a/2", "v", Ttl::For(2_000), Condition::None));
-    shard.pass(1_000);
+    shard.advance(1_000);
     shard.run(delete_range("a/"));
-    shard.pass(1_000);
+    shard.advance(1_000);
     assert_eq!(shard.sweep(10), swept(2, false), "a sweep may meet them first");
     assert_eq!(deletions(&shard), (1, 1));
     assert_eq!(reap(&mut shard, 10), range_deleted(5, 2, false));
-    assert_eq!((deletions(&shard), shard.used()), ((2, 1), (0, 0)));
+    assert_eq!((deletions(&shard), shard.usage()), ((2, 1), (0, 0)));
 }
 
 #[test]
-fn a_tenant_has_so_many_and_their_rows_go_with_it() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn pending_range_deletes_are_bounded_and_removed_with_the_tenant() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     fill(&mut shard, (0..20).map(|n| format!("{n:02}")));
     for n in 0..16 {
         assert!(matches!(shard.run(delete_range(&format!("{n:02}"))), Response::RangeDeleted(_)));
@@ -199,8 +202,8 @@ fn a_tenant_has_so_many_and_their_rows_go_with_it() {
     let refusal = Refusal::TooManyRangeDeletes { limit: 16 };
     assert_eq!(shard.run(delete_range("17")), refused(refusal));
     assert_eq!(shard.view().revision(), revision);
-    assert_eq!(shard.view().left_to_delete(ACME, 22 + 1).unwrap().records, 1);
-    shard.run(remove("acme", "uid-1"));
+    assert_eq!(shard.view().range_backlog(ACME, 22 + 1).unwrap().records, 1);
+    shard.run(delete_tenant("acme", "uid-1"));
     assert_eq!(shard.reap(100), swept(20, false));
     assert!(!shard.view().hides_records(ACME));
     let mut shard = shard.reopen();
@@ -209,9 +212,9 @@ fn a_tenant_has_so_many_and_their_rows_go_with_it() {
 }
 
 /// Counts what is read: rows by their keys, and ranges.
-struct Counting(Arc<dyn Reader>, Arc<[AtomicUsize; 2]>);
+struct CountingReader(Arc<dyn Reader>, Arc<[AtomicUsize; 2]>);
 
-impl Reader for Counting {
+impl Reader for CountingReader {
     fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.1[0].fetch_add(1, Ordering::Relaxed);
         self.0.get(keyspace, key)
@@ -226,41 +229,41 @@ impl Reader for Counting {
 /// All members wait while an entry is applied, so what a range delete costs must not depend on how many records it is for, nor on how many
 /// were deleted there before: no range is read.
 #[test]
-fn no_entry_reads_a_range_however_long_it_is() {
+fn range_delete_entries_never_scan_the_store() {
     const KEYS: usize = 12_000;
     let (read, written) = (Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]), Arc::new(AtomicUsize::new(0)));
     let (reads, writes) = (Arc::clone(&read), Arc::clone(&written));
     let directory = tempfile::tempdir().unwrap();
-    let store = Altered {
+    let store = HookedStore {
         store: FjallStore::open(directory.path()).unwrap(),
-        write: move |store: &mut FjallStore, batch: Vec<storage::Write>| {
+        write: move |store: &mut FjallStore, batch: Vec<storage::RowWrite>| {
             writes.fetch_add(batch.len(), Ordering::Relaxed);
             store.write(batch)
         },
-        read: move |inner: Arc<dyn Reader>| -> Arc<dyn Reader> { Arc::new(Counting(inner, Arc::clone(&reads))) },
+        read: move |inner: Arc<dyn Reader>| -> Arc<dyn Reader> { Arc::new(CountingReader(inner, Arc::clone(&reads))) },
     };
-    let mut shard = Shard::over(store, directory);
+    let mut shard = TestShard::from_store(store, directory);
     shard.run(put_tenant("acme", TenantLimits::default()));
     fill(&mut shard, (0..KEYS).map(|n| format!("a/{n:06}")));
     let mut cost = |command: Command| {
         let take = |count: &AtomicUsize| count.swap(0, Ordering::Relaxed);
         let _before = (take(&read[0]), take(&read[1]), take(&written));
-        let Response::RangeDeleted(done) = shard.run(command) else {
+        let Response::RangeDeleted(progress) = shard.run(command) else {
             panic!()
         };
         let view = shard.view();
-        (done, view, take(&read[0]), take(&read[1]), take(&written))
+        (progress, view, take(&read[0]), take(&read[1]), take(&written))
     };
-    let (done, view, reads, ranges, writes) = cost(delete_range("a/"));
+    let (progress, view, reads, ranges, writes) = cost(delete_range("a/"));
     assert!(
-        done.more && reads == 0 && ranges == 0 && writes < 10,
+        progress.more && reads == 0 && ranges == 0 && writes < 10,
         "{reads} rows and {ranges} ranges read, {writes} written"
     );
-    let left = view.left_to_delete(ACME, done.revision).unwrap();
-    assert_eq!((left.records, left.more), (10_000, true));
+    let backlog = view.range_backlog(ACME, progress.revision).unwrap();
+    assert_eq!((backlog.records, backlog.more), (10_000, true));
 
-    let hidden = view.hidden(ACME, None, 500).unwrap().unwrap();
-    let (done, _, reads, ranges, writes) = cost(Command::reap_range(ACME, hidden));
-    assert_eq!((done.deleted, done.more, reads, ranges), (500, true, 500, 0));
+    let hidden = view.hidden_keys(ACME, None, 500).unwrap().unwrap();
+    let (progress, _, reads, ranges, writes) = cost(Command::reap_range(ACME, hidden));
+    assert_eq!((progress.deleted, progress.more, reads, ranges), (500, true, 500, 0));
     assert!(writes < 510, "{writes}");
 }

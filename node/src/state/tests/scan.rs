@@ -2,17 +2,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 
-fn filled() -> Shard {
-    let mut shard = Shard::with(TenantLimits::default());
+fn sample_shard() -> TestShard {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_tenant("other", TenantLimits::default()));
     for key in ["a", "a/1", "a/2", "a/2/x", "b", "é", "z"] {
         shard.put(key, "12345");
     }
-    shard.run(put_to(TenantId(2), plain("a/0", "")));
+    shard.run(put_to(TenantId(2), new_put("a/0", "")));
     shard
 }
 
-fn keys(shard: &Shard, range: &ScanRange, limits: ScanLimits) -> (String, Option<String>) {
+fn keys(shard: &TestShard, range: &ScanRange, limits: ScanLimits) -> (String, Option<String>) {
     let (found, next) = page(&shard.view(), ACME, range, limits, shard.now_ms).unwrap();
     (found.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" "), next)
 }
@@ -20,7 +20,7 @@ fn keys(shard: &Shard, range: &ScanRange, limits: ScanLimits) -> (String, Option
 /// covers row 123
 #[test]
 fn ranges_are_bytewise_and_every_bound_holds() {
-    let shard = filled();
+    let shard = sample_shard();
     // Prefix, start, end and where the last page ended; none is "".
     for (prefix, start, end, start_after, reverse, expected) in [
         ("", "", "", "", false, "a a/1 a/2 a/2/x b z é"),
@@ -45,22 +45,22 @@ fn ranges_are_bytewise_and_every_bound_holds() {
             reverse,
             ..ScanRange::default()
         };
-        assert_eq!(keys(&shard, &range, items(100)), (expected.to_owned(), None), "{range:?}");
+        assert_eq!(keys(&shard, &range, max_items(100)), (expected.to_owned(), None), "{range:?}");
     }
 }
 
 #[test]
 fn pages_join_without_gap_or_repetition() {
-    let shard = filled();
+    let shard = sample_shard();
     for reverse in [false, true] {
-        let mut seen = Vec::new();
+        let mut pages = Vec::new();
         let mut range = ScanRange {
             reverse,
             ..ScanRange::default()
         };
         loop {
-            let (page, next) = keys(&shard, &range, items(2));
-            seen.push(page);
+            let (page, next) = keys(&shard, &range, max_items(2));
+            pages.push(page);
             let Some(next) = next else { break };
             range.start_after = Some(next);
         }
@@ -69,45 +69,45 @@ fn pages_join_without_gap_or_repetition() {
         } else {
             ["a a/1", "a/2 a/2/x", "b z", "é"]
         };
-        assert_eq!(seen, expected);
+        assert_eq!(pages, expected);
     }
     assert_eq!(
-        keys(&shard, &ScanRange::default(), items(7)).1,
+        keys(&shard, &ScanRange::default(), max_items(7)).1,
         None,
         "a page that holds the last key has no next"
     );
 }
 
 #[test]
-fn a_page_without_room_ends_before_the_record_that_did_not_fit() {
+fn full_page_ends_before_the_record_that_does_not_fit() {
     /// Has room for so many.
-    struct Room(usize);
-    impl Collect for Room {
+    struct BoundedSink(usize);
+    impl PageSink for BoundedSink {
         fn add(&mut self, _: &str, _: &Record) -> bool {
             let fits = self.0 > 0;
             self.0 = self.0.saturating_sub(1);
             fits
         }
     }
-    let shard = filled();
-    let scan = |room| {
-        let mut page = Room(room);
+    let shard = sample_shard();
+    let scan = |capacity| {
+        let mut page = BoundedSink(capacity);
         let view = shard.view();
-        view.scan(ACME, &ScanRange::default(), items(100), START, &|| true, &mut page)
+        view.scan(ACME, &ScanRange::default(), max_items(100), START, &|| true, &mut page)
             .unwrap()
     };
-    assert_eq!(scan(0), Ended::NoRoom);
-    assert_eq!(scan(2), Ended::After(Reached::Key("a/1".to_owned())));
-    assert_eq!(scan(7), Ended::AtTheEnd);
+    assert_eq!(scan(0), PageEnd::NoSpace);
+    assert_eq!(scan(2), PageEnd::After(ScanPosition::Key("a/1".to_owned())));
+    assert_eq!(scan(7), PageEnd::Complete);
 }
 
 /// Counts what readers read.
-struct Counting {
+struct CountingReader {
     reader: Arc<dyn Reader>,
     rows: Arc<AtomicUsize>,
 }
 
-impl Reader for Counting {
+impl Reader for CountingReader {
     fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.reader.get(keyspace, key)
     }
@@ -121,16 +121,16 @@ impl Reader for Counting {
 }
 
 #[test]
-fn a_page_ends_when_it_has_cost_enough_and_the_next_goes_on() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn page_ends_at_its_work_limit_and_the_next_resumes() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for number in 0..20 {
         // All but the last expire.
         let ttl = if number == 19 { Ttl::Never } else { Ttl::For(1_000) };
         shard.run(put_with(&format!("k{number:02}"), &"v".repeat(1_000), ttl, Condition::None));
     }
-    shard.pass(1_000);
-    let all = |limits: ScanLimits, reverse: bool| {
-        let (mut pages, mut seen) = (0, Vec::new());
+    shard.advance(1_000);
+    let scan_all = |limits: ScanLimits, reverse: bool| {
+        let (mut pages, mut visible) = (0, Vec::new());
         let mut range = ScanRange {
             reverse,
             ..ScanRange::default()
@@ -138,22 +138,26 @@ fn a_page_ends_when_it_has_cost_enough_and_the_next_goes_on() {
         loop {
             let (found, next) = keys(&shard, &range, limits);
             pages += 1;
-            seen.extend(Some(found).filter(|found| !found.is_empty()));
-            let Some(next) = next else { return (pages, seen.join(" ")) };
+            visible.extend(Some(found).filter(|found| !found.is_empty()));
+            let Some(next) = next else { return (pages, visible.join(" ")) };
             range.start_after = Some(next);
         }
     };
-    let few_rows = ScanLimits { rows: 7, ..items(100) };
+    let few_rows = ScanLimits { rows: 7, ..max_items(100) };
     let few_bytes = ScanLimits {
         read_bytes: 3_500,
-        ..items(100)
+        ..max_items(100)
     };
     for reverse in [false, true] {
-        assert_eq!(all(items(100), reverse), (1, "k19".to_owned()));
-        assert_eq!(all(few_rows, reverse), (3, "k19".to_owned()), "two pages of 7 rows, and one of 6");
+        assert_eq!(scan_all(max_items(100), reverse), (1, "k19".to_owned()));
+        assert_eq!(
+            scan_all(few_rows, reverse),
+            (3, "k19".to_owned()),
+            "two pages of 7 rows, and one of 6"
+        );
         // A row has its key, its value and some bytes about it: the fourth reaches the limit.
         assert_eq!(
-            all(few_bytes, reverse),
+            scan_all(few_bytes, reverse),
             (6, "k19".to_owned()),
             "five pages of 4 rows, and one that finds nothing after them"
         );
@@ -161,28 +165,42 @@ fn a_page_ends_when_it_has_cost_enough_and_the_next_goes_on() {
 }
 
 #[test]
-fn a_scan_that_nobody_waits_for_ends_at_the_next_row() {
-    let shard = filled();
+fn cancelled_scan_stops_at_the_next_row() {
+    let shard = sample_shard();
     let rows = Arc::new(AtomicUsize::new(0));
-    let view = shard.view().over(|reader| {
+    let view = shard.view().with_reader(|reader| {
         let rows = Arc::clone(&rows);
-        Arc::new(Counting { reader, rows })
+        Arc::new(CountingReader { reader, rows })
     });
-    let asked = AtomicUsize::new(0);
-    let wanted = || asked.fetch_add(1, Ordering::SeqCst) < 2;
-    let ended = view.scan(ACME, &ScanRange::default(), items(100), START, &wanted, &mut Items::default());
-    assert_eq!(ended.unwrap(), Ended::Unwanted);
+    let checks = AtomicUsize::new(0);
+    let keep_going = || checks.fetch_add(1, Ordering::SeqCst) < 2;
+    let end = view.scan(
+        ACME,
+        &ScanRange::default(),
+        max_items(100),
+        START,
+        &keep_going,
+        &mut RecordSink::default(),
+    );
+    assert_eq!(end.unwrap(), PageEnd::Cancelled);
     assert_eq!(rows.load(Ordering::SeqCst), 2);
-    let ended = view.scan(ACME, &ScanRange::default(), items(100), START, &|| false, &mut Items::default());
-    assert_eq!(ended.unwrap(), Ended::Unwanted);
+    let end = view.scan(
+        ACME,
+        &ScanRange::default(),
+        max_items(100),
+        START,
+        &|| false,
+        &mut RecordSink::default(),
+    );
+    assert_eq!(end.unwrap(), PageEnd::Cancelled);
     assert_eq!(rows.load(Ordering::SeqCst), 2, "not one more");
 }
 
 /// Takes keys, and prefixes with a star.
 #[derive(Default)]
-struct Folded(Vec<String>);
+struct PrefixSink(Vec<String>);
 
-impl Collect for Folded {
+impl PageSink for PrefixSink {
     fn add(&mut self, key: &str, _: &Record) -> bool {
         self.0.push(key.to_owned());
         true
@@ -195,8 +213,8 @@ impl Collect for Folded {
 }
 
 #[test]
-fn of_keys_that_are_told_as_one_a_single_row_is_read() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn common_prefix_costs_one_row_read() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for key in ["a", "b/", "b0", "c"] {
         shard.put(key, "v");
     }
@@ -204,33 +222,33 @@ fn of_keys_that_are_told_as_one_a_single_row_is_read() {
         shard.put(&format!("b/{number}"), "v");
     }
     let rows = Arc::new(AtomicUsize::new(0));
-    let view = shard.view().over(|reader| {
+    let view = shard.view().with_reader(|reader| {
         let rows = Arc::clone(&rows);
-        Arc::new(Counting { reader, rows })
+        Arc::new(CountingReader { reader, rows })
     });
-    for (reverse, wanted) in [(false, ["a", "b/*", "b0", "c"]), (true, ["c", "b0", "b/*", "a"])] {
+    for (reverse, expected) in [(false, ["a", "b/*", "b0", "c"]), (true, ["c", "b0", "b/*", "a"])] {
         let range = ScanRange {
             reverse,
             delimiter: Some("/".to_owned()),
             ..ScanRange::default()
         };
-        let mut page = Folded::default();
-        let ended = view.scan(ACME, &range, items(100), shard.now_ms, &|| true, &mut page);
-        assert_eq!((ended.unwrap(), page.0), (Ended::AtTheEnd, wanted.map(str::to_owned).to_vec()));
+        let mut page = PrefixSink::default();
+        let end = view.scan(ACME, &range, max_items(100), shard.now_ms, &|| true, &mut page);
+        assert_eq!((end.unwrap(), page.0), (PageEnd::Complete, expected.map(str::to_owned).to_vec()));
         assert_eq!(rows.swap(0, Ordering::SeqCst), 4);
     }
 }
 
 #[test]
 fn expired_records_are_skipped_and_end_no_page() {
-    let mut shard = Shard::with(TenantLimits::default());
-    let once = Ttl::For(1_000);
-    for (key, ttl) in [("a", once), ("b", Ttl::Never), ("c", once), ("d", once)] {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    let short = Ttl::For(1_000);
+    for (key, ttl) in [("a", short), ("b", Ttl::Never), ("c", short), ("d", short)] {
         shard.run(put_with(key, "v", ttl, Condition::None));
     }
-    shard.pass(1_000);
+    shard.advance(1_000);
     assert_eq!(
-        keys(&shard, &ScanRange::default(), items(1)),
+        keys(&shard, &ScanRange::default(), max_items(1)),
         ("b".to_owned(), None),
         "nothing visible comes after it"
     );

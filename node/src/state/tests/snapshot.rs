@@ -4,38 +4,38 @@ use std::time::{Duration, Instant};
 
 use super::*;
 use crate::{
-    state::snapshot::{Frames, Intake, MAX_FRAME_BYTES, Received, SnapshotError},
-    storage::{FjallStores, Incoming, Row, Stores},
+    state::snapshot::{MAX_FRAME_BYTES, ReceivedSnapshot, SnapshotError, SnapshotReceiver, SnapshotStream},
+    storage::{BulkLoader, FjallStoreManager, Row, StoreManager},
 };
 
 /// A shard with records, expiring ones, a deleted tenant and a membership.
-fn full() -> Shard {
-    let mut shard = Shard::with(TenantLimits::default());
+fn sample_shard() -> TestShard {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.index += 1;
-    let membership = Input {
-        id: Applied { term: 1, index: 2 },
-        body: Body::Membership(Bytes::from_static(b"three voters")),
+    let membership = CommittedEntry {
+        id: EntryId { term: 1, index: 2 },
+        body: EntryBody::Membership(Bytes::from_static(b"three voters")),
     };
     shard.machine.apply(vec![membership]).unwrap();
     for n in 0..300 {
         let ttl = if n % 3 == 0 { Ttl::For(1_000 + n) } else { Ttl::Never };
         shard.run(put_with(&format!("k{n:03}"), &"v".repeat(n as usize * 30), ttl, Condition::None));
     }
-    shard.run(elements::push("list", End::Tail, &elements::numbered(0..100)));
+    shard.run(elements::push("list", ListEnd::Tail, &elements::numbered(0..100)));
     shard.run(timestamps::delete_at(START, "gone"));
     shard.run(put_tenant("doomed", TenantLimits::default()));
-    shard.run(remove("doomed", "uid-1"));
+    shard.run(delete_tenant("doomed", "uid-1"));
     shard
 }
 
 pub(super) fn frames(view: &Arc<View>) -> Vec<Bytes> {
-    Frames::new(Arc::clone(view), OWN).unwrap().map(Result::unwrap).collect()
+    SnapshotStream::new(Arc::clone(view), ORIGIN).unwrap().map(Result::unwrap).collect()
 }
 
 /// Rows that are kept in memory: what is tested here comes before the disk.
-struct Kept(Vec<(Keyspace, Row)>);
+struct MemoryLoader(Vec<(Keyspace, Row)>);
 
-impl Incoming for Kept {
+impl BulkLoader for MemoryLoader {
     fn write(&mut self, keyspace: Keyspace, rows: Vec<Row>) -> Result<(), StoreError> {
         self.0.extend(rows.into_iter().map(|row| (keyspace, row)));
         Ok(())
@@ -45,209 +45,214 @@ impl Incoming for Kept {
     }
 }
 
-fn take(frames: &[Bytes], own: Origin) -> Result<Received, SnapshotError> {
-    take_into(frames, own, || Ok(Box::new(Kept(Vec::new()))))
+fn receive(frames: &[Bytes], origin: Origin) -> Result<ReceivedSnapshot, SnapshotError> {
+    receive_into(frames, origin, || Ok(Box::new(MemoryLoader(Vec::new()))))
 }
 
-pub(super) fn take_into(
+pub(super) fn receive_into(
     frames: &[Bytes],
-    own: Origin,
-    create: impl FnOnce() -> Result<Box<dyn Incoming>, StoreError>,
-) -> Result<Received, SnapshotError> {
+    origin: Origin,
+    create: impl FnOnce() -> Result<Box<dyn BulkLoader>, StoreError>,
+) -> Result<ReceivedSnapshot, SnapshotError> {
     let (first, rest) = frames.split_first().unwrap();
-    let mut intake = Intake::begin(first, own, Level::NEWEST, create, Arc::new(|_| ()))?;
+    let mut receiver = SnapshotReceiver::begin(first, origin, Level::NEWEST, create, Arc::new(|_| ()))?;
     for frame in rest {
-        intake.take(frame)?;
+        receiver.push_frame(frame)?;
     }
-    intake.finish()
+    receiver.finish()
 }
 
 /// A shard without entries that can receive a state, and where it does.
-pub(super) fn receiver() -> (Shard, Arc<dyn Stores<Store = FjallStore>>) {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FjallStores::open(folder.path()).unwrap();
-    let stores = store.stores().unwrap();
-    (Shard::over(store, folder), stores)
+pub(super) fn empty_target() -> (TestShard, Arc<dyn StoreManager<Store = FjallStore>>) {
+    let directory = tempfile::tempdir().unwrap();
+    let store = FjallStoreManager::open(directory.path()).unwrap();
+    let stores = store.manager().unwrap();
+    (TestShard::from_store(store, directory), stores)
 }
 
 /// Files go with their last reader, on a thread of their own.
-fn wait_until_gone(path: &Path) {
-    let limit = Instant::now() + Duration::from_secs(30);
+fn wait_until_removed(path: &Path) {
+    let deadline = Instant::now() + Duration::from_secs(30);
     while path.exists() {
-        assert!(Instant::now() < limit, "{} stays", path.display());
+        assert!(Instant::now() < deadline, "{} stays", path.display());
         std::thread::yield_now();
     }
 }
 
 /// covers row 67
 #[test]
-fn a_state_comes_out_as_it_went_in() {
-    let mut source = full();
+fn snapshot_round_trips() {
+    let mut source = sample_shard();
     source.run(Command::DeleteRange {
         tenant: ACME,
         prefix: "k1".to_owned(),
     });
     let view = source.view();
-    let (mut target, stores) = receiver();
-    let received = take_into(&frames(&view), OWN, || stores.create_next()).unwrap();
-    assert_eq!(received.heading.applied, view.applied().unwrap());
-    target.machine.replace(received.set(), received.heading.applied).unwrap();
-    received.keep();
+    let (mut target, stores) = empty_target();
+    let received = receive_into(&frames(&view), ORIGIN, || stores.create_next()).unwrap();
+    assert_eq!(received.header.applied, view.applied().unwrap());
+    target.machine.replace(received.set(), received.header.applied).unwrap();
+    received.mark_installed();
 
     assert_eq!(target.machine.applied(), view.applied());
     assert_eq!(target.machine.membership(), view.membership());
     let installed = target.view();
     assert_eq!(installed.digest(), view.digest());
-    assert_eq!(installed.whole_digest(OWN).unwrap(), view.whole_digest(OWN).unwrap());
-    assert_eq!(target.due(), source.due());
+    assert_eq!(installed.full_digest(ORIGIN).unwrap(), view.full_digest(ORIGIN).unwrap());
+    assert_eq!(target.sweep_due(), source.sweep_due());
     assert_eq!(installed.reap_due(), view.reap_due());
     assert_eq!(installed.get(ACME, "k150", START).unwrap(), None, "hidden here, too");
     installed.scrub().unwrap();
 
     // Both go on alike, also after a restart.
     target.index = source.index;
-    let more = |shard: &mut Shard| {
-        shard.pass(5_000);
-        let hidden = shard.view().hidden(ACME, None, 50).unwrap().unwrap();
-        let limit = Bound::rows(50);
+    let apply_more = |shard: &mut TestShard| {
+        shard.advance(5_000);
+        let hidden = shard.view().hidden_keys(ACME, None, 50).unwrap().unwrap();
+        let limit = WorkLimit::rows(50);
         shard.run_all([put("k111", "1"), Command::Sweep { limit }, Command::reap_range(ACME, hidden)])
     };
-    assert_eq!(more(&mut target), more(&mut source));
+    assert_eq!(apply_more(&mut target), apply_more(&mut source));
     drop((installed, stores, view));
-    let folder = target.close();
-    let rows = dump_of(&FjallStores::open(folder.path()).unwrap());
+    let directory = target.close();
+    let rows = dump_store(&FjallStoreManager::open(directory.path()).unwrap());
     assert_eq!(rows, source.dump());
 }
 
 #[test]
-fn what_is_not_whole_is_refused() {
-    let view = full().view();
-    let whole = frames(&view);
-    assert!(whole.len() > 4, "there have to be several frames of rows");
-    take(&whole, OWN).unwrap();
+fn incomplete_or_corrupt_stream_is_refused() {
+    let view = sample_shard().view();
+    let intact = frames(&view);
+    assert!(intact.len() > 4, "there have to be several frames of rows");
+    receive(&intact, ORIGIN).unwrap();
     let refused = |frames: &[Bytes], what: &str| {
-        let error = take(frames, OWN).expect_err(what).to_string();
+        let error = receive(frames, ORIGIN).expect_err(what).to_string();
         assert!(error.starts_with("the snapshot is refused at byte "), "{what}: {error}");
         error
     };
-    for end in 1..whole.len() {
-        refused(&whole[..end], "cut");
+    for end in 1..intact.len() {
+        refused(&intact[..end], "cut");
     }
-    for gone in 0..whole.len() {
-        let mut frames = whole.clone();
-        frames.remove(gone);
+    for position in 0..intact.len() {
+        let mut frames = intact.clone();
+        frames.remove(position);
         refused(&frames, "a frame is missing");
-        let mut frames = whole.clone();
-        frames.insert(gone, whole[gone].clone());
+        let mut frames = intact.clone();
+        frames.insert(position, intact[position].clone());
         refused(&frames, "a frame comes twice");
     }
-    for at in 1..whole.len() {
-        let mut frames = whole.clone();
-        frames.swap(at - 1, at);
+    for index in 1..intact.len() {
+        let mut frames = intact.clone();
+        frames.swap(index - 1, index);
         refused(&frames, "frames out of order");
     }
-    for (at, frame) in whole.iter().enumerate() {
+    for (index, frame) in intact.iter().enumerate() {
         for cut in [0, 1, frame.len() / 2, frame.len() - 1] {
-            let mut frames = whole.clone();
-            frames[at] = frame.slice(..cut);
+            let mut frames = intact.clone();
+            frames[index] = frame.slice(..cut);
             refused(&frames, "a frame is cut");
         }
         for bit in (0..frame.len() * 8).step_by(frame.len() / 8 + 61) {
             let mut bytes = frame.to_vec();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            let mut frames = whole.clone();
-            frames[at] = bytes.into();
+            let mut frames = intact.clone();
+            frames[index] = bytes.into();
             let error = refused(&frames, "a bit is flipped");
             assert!(error.contains("checksum"), "{error}");
         }
     }
-    let mut frames = whole.clone();
+    let mut frames = intact.clone();
     frames[1] = vec![2; MAX_FRAME_BYTES + 1].into();
     assert!(refused(&frames, "too large").contains("at most"));
 }
 
 /// Each frame is good by itself, and the row is none that the state keeps a digest of: only the digest of the whole shows it.
 #[test]
-fn a_row_that_was_changed_and_sealed_again_is_refused() {
-    let mut frames = frames(&full().view());
-    let (at, place) = frames
+fn modified_row_with_a_valid_checksum_is_refused() {
+    let mut frames = frames(&sample_shard().view());
+    let (index, offset) = frames
         .iter()
         .enumerate()
-        .find_map(|(at, frame)| Some((at, frame.windows(keys::REVISION.len()).position(|bytes| bytes == keys::REVISION)?)))
+        .find_map(|(index, frame)| {
+            Some((
+                index,
+                frame.windows(keys::REVISION.len()).position(|bytes| bytes == keys::REVISION)?,
+            ))
+        })
         .unwrap();
-    let mut bytes = frames[at].to_vec();
-    bytes[place + keys::REVISION.len()] ^= 1;
-    let sealed = bytes.len() - 4;
-    let checksum = crc32c::crc32c(&bytes[..sealed]);
-    bytes[sealed..].copy_from_slice(&checksum.to_be_bytes());
-    frames[at] = bytes.into();
-    let error = take(&frames, OWN).map(drop).unwrap_err().to_string();
+    let mut bytes = frames[index].to_vec();
+    bytes[offset + keys::REVISION.len()] ^= 1;
+    let body_len = bytes.len() - 4;
+    let checksum = crc32c::crc32c(&bytes[..body_len]);
+    bytes[body_len..].copy_from_slice(&checksum.to_be_bytes());
+    frames[index] = bytes.into();
+    let error = receive(&frames, ORIGIN).map(drop).unwrap_err().to_string();
     assert!(error.contains("its digest is"), "{error}");
 }
 
 #[test]
-fn another_shards_state_is_refused_by_its_name() {
-    let view = full().view();
+fn snapshot_of_another_shard_or_cluster_is_refused() {
+    let view = sample_shard().view();
     let frames = frames(&view);
-    let shard = Origin { shard: 4, ..OWN };
+    let shard = Origin { shard: 4, ..ORIGIN };
     assert_eq!(
-        take(&frames, shard).unwrap_err().to_string(),
+        receive(&frames, shard).unwrap_err().to_string(),
         format!(
             "the snapshot is of cluster {0} shard 3, this member of cluster {0} shard 4",
-            OWN.cluster
+            ORIGIN.cluster
         )
     );
     let cluster = Origin {
         cluster: ClusterId::from_bytes([8; 16]),
-        ..OWN
+        ..ORIGIN
     };
-    assert!(matches!(take(&frames, cluster), Err(SnapshotError::Foreign { .. })));
+    assert!(matches!(receive(&frames, cluster), Err(SnapshotError::WrongOrigin { .. })));
 }
 
 /// covers rows 64, 111
 #[test]
-fn one_changed_byte_is_found_and_not_passed_on() {
-    let shard = full();
+fn corrupt_row_is_detected_and_aborts_the_stream() {
+    let shard = sample_shard();
     let applied = shard.machine.applied();
     let row = keys::record(ACME, "k007");
     let mut value = shard.view().reader.get(Keyspace::Records, &row).unwrap().unwrap().to_vec();
     *value.last_mut().unwrap() ^= 1;
-    let shard = shard.damaged(Keyspace::Records, row, Some(value));
+    let shard = shard.with_damaged_row(Keyspace::Records, row, Some(value));
     assert_eq!(shard.machine.applied(), applied);
     let view = shard.view();
     let error = view.scrub().unwrap_err();
-    assert!(matches!(error, StoreError::Digest { .. }), "{error}");
-    let sent: Vec<_> = Frames::new(view, OWN).unwrap().collect();
+    assert!(matches!(error, StoreError::DigestMismatch { .. }), "{error}");
+    let sent: Vec<_> = SnapshotStream::new(view, ORIGIN).unwrap().collect();
     assert!(
-        matches!(sent.last(), Some(Err(SnapshotError::Store(StoreError::Digest { .. })))),
+        matches!(sent.last(), Some(Err(SnapshotError::Store(StoreError::DigestMismatch { .. })))),
         "it has no end"
     );
 }
 
 #[test]
-fn a_state_that_is_empty_is_not_sent() {
-    assert!(Frames::new(Shard::new().view(), OWN).is_err());
+fn empty_state_has_no_snapshot() {
+    assert!(SnapshotStream::new(TestShard::new().view(), ORIGIN).is_err());
 }
 
 /// The digest of a store that was written before there was one follows from its rows.
 #[test]
-fn rows_without_a_digest_get_theirs() {
-    let shard = full();
+fn missing_digest_is_computed_from_the_rows() {
+    let shard = sample_shard();
     let expected = shard.view().digest();
-    let shard = shard.damaged(Keyspace::Meta, keys::DIGEST.to_vec(), None);
+    let shard = shard.with_damaged_row(Keyspace::Meta, keys::DIGEST.to_vec(), None);
     assert_eq!(shard.view().digest(), expected);
 }
 
 /// Members apply the same log in other batches, and compare all the same.
 #[test]
 fn checkpoints_do_not_depend_on_batches() {
-    let log: Vec<Input> = std::iter::once(entry(1, START, put_tenant("acme", TenantLimits::default())))
+    let log: Vec<CommittedEntry> = std::iter::once(entry(1, START, put_tenant("acme", TenantLimits::default())))
         .chain((2..9_000).map(|index| entry(index, START + index, put(&format!("k{}", index % 50), &format!("{index}")))))
         .collect();
     let checkpoints = |batch| {
-        let mut shard = Shard::new();
-        for inputs in log.chunks(batch) {
-            shard.machine.apply(inputs.to_vec()).unwrap();
+        let mut shard = TestShard::new();
+        for entries in log.chunks(batch) {
+            shard.machine.apply(entries.to_vec()).unwrap();
         }
         shard.view().checkpoints()
     };
@@ -262,39 +267,39 @@ fn checkpoints_do_not_depend_on_batches() {
 
 /// What a start finds at each point of an installation: the old state or the new one, whole, and nothing beside it.
 #[test]
-fn a_crash_while_a_state_is_installed_leaves_the_old_or_the_new() {
-    let source = full();
-    let (mut target, stores) = receiver();
+fn crash_during_install_leaves_the_old_or_the_new_state() {
+    let source = sample_shard();
+    let (mut target, stores) = empty_target();
     target.run(put_tenant("acme", TenantLimits::default()));
     target.put("old", "1");
     target.machine.persist().unwrap();
-    let folder = target.directory.path().to_owned();
-    let old = Some(Applied { term: 1, index: 2 });
+    let directory = target.directory.path().to_owned();
+    let old = Some(EntryId { term: 1, index: 2 });
     let new = source.view().applied();
     let images = tempfile::tempdir().unwrap();
     let image = |name: &str| {
         let to = images.path().join(name);
         std::fs::create_dir(&to).unwrap();
-        crash::copy(&folder, &to);
+        crash::copy_dir(&directory, &to);
         to
     };
     let all = frames(&source.view());
     let (first, rest) = all.split_first().unwrap();
-    let mut intake = Intake::begin(first, OWN, Level::NEWEST, || stores.create_next(), Arc::new(|_| ())).unwrap();
+    let mut receiver = SnapshotReceiver::begin(first, ORIGIN, Level::NEWEST, || stores.create_next(), Arc::new(|_| ())).unwrap();
     let mut steps = Vec::new();
-    for (at, frame) in rest.iter().enumerate() {
-        if at == rest.len() / 2 {
+    for (index, frame) in rest.iter().enumerate() {
+        if index == rest.len() / 2 {
             steps.push((image("half received"), old));
         }
-        intake.take(frame).unwrap();
+        receiver.push_frame(frame).unwrap();
     }
-    let received = intake.finish().unwrap();
+    let received = receiver.finish().unwrap();
     let set = received.set();
-    received.keep();
+    received.mark_installed();
     steps.push((image("received"), old));
-    std::fs::write(folder.join("CURRENT.tmp"), set.to_string()).unwrap();
+    std::fs::write(directory.join("CURRENT.tmp"), set.to_string()).unwrap();
     steps.push((image("before the rename"), old));
-    std::fs::write(folder.join("CURRENT.tmp"), "").unwrap();
+    std::fs::write(directory.join("CURRENT.tmp"), "").unwrap();
     steps.push((image("a pointer that is not written"), old));
 
     // A reader of the old state goes on, so its files are there until then.
@@ -306,13 +311,13 @@ fn a_crash_while_a_state_is_installed_leaves_the_old_or_the_new() {
     assert!(reader.get(ACME, "k007", START).unwrap().is_none());
     assert!(target.view().get(ACME, "k007", START).unwrap().is_some());
     drop(reader);
-    wait_until_gone(&folder.join("0"));
+    wait_until_removed(&directory.join("0"));
     steps.push((image("after the removal"), new));
     target.machine.persist().unwrap();
 
     for (path, expected) in steps {
         let what = path.display().to_string();
-        let (machine, views) = Machine::open(FjallStores::open(&path).unwrap()).unwrap();
+        let (machine, views) = Machine::open(FjallStoreManager::open(&path).unwrap()).unwrap();
         assert_eq!(machine.applied(), expected, "{what}");
         views.latest().scrub().unwrap();
         let sets = std::fs::read_dir(&path)
@@ -324,56 +329,56 @@ fn a_crash_while_a_state_is_installed_leaves_the_old_or_the_new() {
 }
 
 #[test]
-fn a_transfer_that_is_given_up_leaves_nothing() {
-    let view = full().view();
-    let (target, stores) = receiver();
-    let folder = target.directory.path();
+fn abandoned_transfer_leaves_no_files() {
+    let view = sample_shard().view();
+    let (target, stores) = empty_target();
+    let directory = target.directory.path();
     let all = frames(&view);
     let discard = {
         let stores = Arc::clone(&stores);
         Arc::new(move |set| stores.discard(set))
     };
-    let begin = || Intake::begin(&all[0], OWN, Level::NEWEST, || stores.create_next(), discard.clone()).unwrap();
+    let begin = || SnapshotReceiver::begin(&all[0], ORIGIN, Level::NEWEST, || stores.create_next(), discard.clone()).unwrap();
     let mut half = begin();
-    half.take(&all[1]).unwrap();
-    let mut whole = begin();
+    half.push_frame(&all[1]).unwrap();
+    let mut complete = begin();
     for frame in &all[1..] {
-        whole.take(frame).unwrap();
+        complete.push_frame(frame).unwrap();
     }
-    assert!(folder.join("2").exists());
-    drop((half, whole));
-    wait_until_gone(&folder.join("1"));
-    wait_until_gone(&folder.join("2"));
+    assert!(directory.join("2").exists());
+    drop((half, complete));
+    wait_until_removed(&directory.join("1"));
+    wait_until_removed(&directory.join("2"));
 }
 
 #[test]
-fn received_rows_of_another_moment_change_nothing() {
-    let view = full().view();
-    let (mut target, stores) = receiver();
-    let received = take_into(&frames(&view), OWN, || stores.create_next()).unwrap();
-    let other = Applied {
+fn install_with_a_mismatched_entry_id_changes_nothing() {
+    let view = sample_shard().view();
+    let (mut target, stores) = empty_target();
+    let received = receive_into(&frames(&view), ORIGIN, || stores.create_next()).unwrap();
+    let other = EntryId {
         index: 1,
         ..view.applied().unwrap()
     };
     let error = target.machine.replace(received.set(), other).unwrap_err();
-    assert!(matches!(error, StoreError::Received { .. }), "{error}");
+    assert!(matches!(error, StoreError::BadSnapshot { .. }), "{error}");
     assert_eq!(target.view().applied(), None);
 }
 
 #[test]
-fn a_pointer_that_leads_nowhere_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    drop(FjallStores::open(folder.path()).unwrap());
+fn invalid_current_file_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(FjallStoreManager::open(directory.path()).unwrap());
     for found in ["../elsewhere", "", "9", "00", "x"] {
-        std::fs::write(folder.path().join("CURRENT"), found).unwrap();
-        let error = FjallStores::open(folder.path()).err().unwrap();
-        assert!(matches!(error, StoreError::BadPointer { .. }), "{found}: {error}");
+        std::fs::write(directory.path().join("CURRENT"), found).unwrap();
+        let error = FjallStoreManager::open(directory.path()).err().unwrap();
+        assert!(matches!(error, StoreError::BadCurrentFile { .. }), "{found}: {error}");
     }
-    std::fs::write(folder.path().join("CURRENT"), [0xff, 0]).unwrap();
-    assert!(FjallStores::open(folder.path()).err().unwrap().is_damage());
-    std::fs::remove_file(folder.path().join("CURRENT")).unwrap();
-    let error = FjallStores::open(folder.path()).err().unwrap();
+    std::fs::write(directory.path().join("CURRENT"), [0xff, 0]).unwrap();
+    assert!(FjallStoreManager::open(directory.path()).err().unwrap().is_damage());
+    std::fs::remove_file(directory.path().join("CURRENT")).unwrap();
+    let error = FjallStoreManager::open(directory.path()).err().unwrap();
     assert!(error.to_string().contains("there is a directory 0"), "{error}");
-    std::fs::write(folder.path().join("CURRENT"), "0\n").unwrap();
-    FjallStores::open(folder.path()).unwrap();
+    std::fs::write(directory.path().join("CURRENT"), "0\n").unwrap();
+    FjallStoreManager::open(directory.path()).unwrap();
 }

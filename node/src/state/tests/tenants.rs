@@ -19,15 +19,15 @@ fn stale(field: &str, stored: u64) -> Response {
 }
 
 #[test]
-fn the_same_configuration_again_changes_nothing() {
-    let mut shard = Shard::new();
+fn put_tenant_is_idempotent() {
+    let mut shard = TestShard::new();
     let first = tenant(shard.run(put_tenant("acme", TenantLimits::default())));
     assert_eq!(
         (first.id, first.revision, first.state, first.credential_issued_at),
         (1, 1, TenantState::Active, START / 1_000)
     );
     shard.put("k", "v");
-    shard.pass(5_000);
+    shard.advance(5_000);
     let again = tenant(shard.run(put_tenant("acme", TenantLimits::default())));
     assert_eq!(
         again,
@@ -43,8 +43,8 @@ fn the_same_configuration_again_changes_nothing() {
 }
 
 #[test]
-fn no_generation_goes_down() {
-    let mut shard = Shard::new();
+fn lower_generations_are_refused() {
+    let mut shard = TestShard::new();
     let base = TenantConfig {
         generation: 5,
         cluster_generation: 6,
@@ -65,7 +65,7 @@ fn no_generation_goes_down() {
         assert_eq!(shard.run(lower), stale(field, stored));
     }
     assert_eq!(shard.view().revision(), 1);
-    shard.pass(10_000);
+    shard.advance(10_000);
     let edited = tenant(shard.run(changed(|config| config.generation = 6)));
     assert_eq!(
         (edited.id, edited.revision, edited.credential_issued_at),
@@ -80,11 +80,11 @@ fn no_generation_goes_down() {
 }
 
 #[test]
-fn a_name_belongs_to_its_object_until_it_is_released() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn name_belongs_to_its_object_until_released() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("k", "v");
     let newcomer = config("uid-2", TenantLimits::default());
-    let stranger = TenantConfig {
+    let other_owner = TenantConfig {
         owner: "elsewhere/acme".to_owned(),
         ..config("uid-3", TenantLimits::default())
     };
@@ -92,22 +92,22 @@ fn a_name_belongs_to_its_object_until_it_is_released() {
         owner: "team/acme".to_owned(),
     });
     assert_eq!(shard.run(put_config("acme", newcomer.clone())), taken);
-    assert_eq!(shard.run(release("acme", "uid-2")), refused(Refusal::UidMismatch));
-    let released = tenant(shard.run(release("acme", "uid-1")));
+    assert_eq!(shard.run(release_tenant("acme", "uid-2")), refused(Refusal::UidMismatch));
+    let released = tenant(shard.run(release_tenant("acme", "uid-1")));
     assert_eq!(
         (released.state, released.revision, released.usage.keys),
         (TenantState::Released, 3, 1)
     );
-    assert_eq!(tenant(shard.run(release("acme", "uid-1"))).revision, 3, "once is enough");
+    assert_eq!(tenant(shard.run(release_tenant("acme", "uid-1"))).revision, 3, "once is enough");
     assert_eq!(shard.put("k", "w"), refused(Refusal::TenantUnknown));
     assert_eq!(
-        shard.run(put_config("acme", stranger)),
+        shard.run(put_config("acme", other_owner)),
         taken,
         "the data does not go to another namespace"
     );
     let mut shard = shard.reopen();
     assert_eq!(shard.view().tenant("acme").unwrap().state, TenantState::Released);
-    shard.pass(2_000);
+    shard.advance(2_000);
     let adopted = tenant(shard.run(put_config("acme", newcomer)));
     assert_eq!((adopted.id, adopted.state), (1, TenantState::Active));
     assert_eq!(
@@ -119,32 +119,35 @@ fn a_name_belongs_to_its_object_until_it_is_released() {
 }
 
 #[test]
-fn the_same_object_may_come_back_after_a_release() {
-    let mut shard = Shard::with(TenantLimits::default());
-    shard.run(release("acme", "uid-1"));
-    let back = tenant(shard.run(put_tenant("acme", TenantLimits::default())));
-    assert_eq!((back.state, back.revision), (TenantState::Active, 3));
+fn same_object_can_reclaim_a_released_tenant() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    shard.run(release_tenant("acme", "uid-1"));
+    let restored = tenant(shard.run(put_tenant("acme", TenantLimits::default())));
+    assert_eq!((restored.state, restored.revision), (TenantState::Active, 3));
 }
 
 #[test]
-fn a_deleted_tenant_is_gone_at_once_and_its_rows_go_in_steps() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn deleted_tenant_is_absent_immediately_and_reaped_in_steps() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for n in 0..25 {
         let ttl = if n % 2 == 0 { Ttl::For(1_000) } else { Ttl::Never };
         shard.run(put_with(&format!("k{n:02}"), "v", ttl, Condition::None));
     }
-    shard.pass(1_000);
+    shard.advance(1_000);
     shard.sweep(3);
     let revision = shard.view().revision();
-    assert_eq!(shard.run(remove("acme", "uid-9")), refused(Refusal::UidMismatch));
-    assert_eq!(shard.run(remove("acme", "uid-1")), Response::TenantGone { existed: true });
-    assert_eq!(shard.run(remove("acme", "uid-1")), Response::TenantGone { existed: false });
+    assert_eq!(shard.run(delete_tenant("acme", "uid-9")), refused(Refusal::UidMismatch));
+    assert_eq!(shard.run(delete_tenant("acme", "uid-1")), Response::TenantDeleted { existed: true });
+    assert_eq!(
+        shard.run(delete_tenant("acme", "uid-1")),
+        Response::TenantDeleted { existed: false }
+    );
     assert_eq!(shard.view().revision(), revision + 1);
     assert_eq!(shard.value("k01"), None);
     assert!(shard.view().tenants().is_empty() && shard.view().tenant("acme").is_none());
     assert!(shard.view().reap_due());
     assert_eq!(
-        shard.due().filter(|due| *due <= shard.now_ms),
+        shard.sweep_due().filter(|due| *due <= shard.now_ms),
         None,
         "its expired rows call for no sweep"
     );
@@ -169,35 +172,35 @@ fn a_deleted_tenant_is_gone_at_once_and_its_rows_go_in_steps() {
 }
 
 #[test]
-fn a_reap_leaves_off_where_the_next_begins() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn reap_stores_its_cursor() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for key in ["a", "b", "c"] {
         shard.put(key, "v");
     }
-    shard.run(remove("acme", "uid-1"));
+    shard.run(delete_tenant("acme", "uid-1"));
     assert_eq!(shard.reap(2), swept(2, true));
     let row = (Keyspace::Tenants, keys::tenant_tombstone(ACME), keys::record(ACME, "b\0"));
     assert!(shard.dump().contains(&row));
 }
 
 #[test]
-fn records_that_expire_after_their_tenant_call_for_no_sweep() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn expiries_of_a_deleted_tenant_trigger_no_sweep() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_with("k", "v", Ttl::For(1_000), Condition::None));
-    shard.run(remove("acme", "uid-1"));
-    shard.pass(5_000);
+    shard.run(delete_tenant("acme", "uid-1"));
+    shard.advance(5_000);
     shard.run(put_tenant("acme", TenantLimits::default()));
-    assert_eq!(shard.due(), None);
+    assert_eq!(shard.sweep_due(), None);
     let mut shard = shard.reopen();
-    assert_eq!(shard.due(), None);
+    assert_eq!(shard.sweep_due(), None);
     assert_eq!(shard.reap(10), swept(1, false));
     assert_eq!(shard.sweep(10), swept(0, false));
 }
 
 #[test]
-fn an_id_is_never_used_again_not_even_after_a_restart() {
-    let mut shard = Shard::with(TenantLimits::default());
-    shard.run(remove("acme", "uid-1"));
+fn tenant_id_is_not_reused_after_a_restart() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    shard.run(delete_tenant("acme", "uid-1"));
     shard.reap(1);
     let mut shard = shard.reopen();
     assert_eq!(tenant(shard.run(put_tenant("acme", TenantLimits::default()))).id, 2);
@@ -205,7 +208,7 @@ fn an_id_is_never_used_again_not_even_after_a_restart() {
 
 #[test]
 fn settings_take_a_revision_when_they_change() {
-    let mut shard = Shard::new();
+    let mut shard = TestShard::new();
     assert_eq!(
         shard.view().settings_status(),
         SettingsStatus {
@@ -223,8 +226,8 @@ fn settings_take_a_revision_when_they_change() {
         settings: settings.clone(),
     };
     for _ in 0..2 {
-        let answer = shard.run(Command::PutSettings(settings.clone()));
-        assert_eq!(answer, Response::Settings(Box::new(status.clone())));
+        let response = shard.run(Command::PutSettings(settings.clone()));
+        assert_eq!(response, Response::Settings(Box::new(status.clone())));
     }
     let lower = Settings { generation: 2, ..settings };
     assert_eq!(shard.run(Command::PutSettings(lower)), stale("generation", 3));
@@ -234,48 +237,52 @@ fn settings_take_a_revision_when_they_change() {
 
 /// covers row 115
 #[test]
-fn a_join_token_is_spent_on_the_first_that_asks() {
+fn join_token_is_spent_on_the_first_member() {
     const DAY_MS: u64 = 24 * 3_600_000;
-    let mut shard = Shard::new();
-    let end = shard.now_ms + 1_000;
+    let mut shard = TestShard::new();
+    let expiry = shard.now_ms + 1_000;
     let spend = |token, member| Command::SpendToken {
         token,
         member,
-        expires_at_ms: end,
+        expires_at_ms: expiry,
     };
-    let on = |member| Response::TokenSpent { member };
-    assert_eq!(shard.run(spend(7, 1)), on(1));
-    assert_eq!(shard.run(spend(7, 2)), on(1));
-    assert_eq!(shard.run(spend(8, 2)), on(2));
+    let spent_on = |member| Response::TokenSpent { member };
+    assert_eq!(shard.run(spend(7, 1)), spent_on(1));
+    assert_eq!(shard.run(spend(7, 2)), spent_on(1));
+    assert_eq!(shard.run(spend(8, 2)), spent_on(2));
     let mut shard = shard.reopen();
-    assert_eq!(shard.run(spend(7, 3)), on(1), "after a restart too");
+    assert_eq!(shard.run(spend(7, 3)), spent_on(1), "after a restart too");
     // Members judge by their own clocks whether its time is over.
-    shard.now_ms = end + DAY_MS - 1;
-    assert_eq!(shard.run(spend(9, 3)), on(3));
-    assert_eq!(shard.run(spend(7, 3)), on(1));
-    shard.now_ms = end + DAY_MS;
-    assert_eq!(shard.run(spend(10, 3)), on(3));
-    assert_eq!(shard.run(spend(7, 3)), on(3), "no member accepts it any more, so it is forgotten");
+    shard.now_ms = expiry + DAY_MS - 1;
+    assert_eq!(shard.run(spend(9, 3)), spent_on(3));
+    assert_eq!(shard.run(spend(7, 3)), spent_on(1));
+    shard.now_ms = expiry + DAY_MS;
+    assert_eq!(shard.run(spend(10, 3)), spent_on(3));
+    assert_eq!(
+        shard.run(spend(7, 3)),
+        spent_on(3),
+        "no member accepts it any more, so it is forgotten"
+    );
 }
 
 #[test]
-fn the_default_rate_limits_of_all_releases_need_no_level_and_are_kept() {
+fn default_rate_limits_of_all_releases_need_no_level_and_persist() {
     use kvfleet_api::tenant::RateLimit;
 
     use crate::state::Level;
 
-    let named = RateLimit {
+    let custom = RateLimit {
         burst: 7,
         ..RateLimit::HIGHEST
     };
     for (rate_limit, level) in [
         (RateLimit::HIGHEST, Level::FIRST),
         (RateLimit::DEFAULT_0_2, Level::FIRST),
-        (named, Level::CONTRACT),
+        (custom, Level::FULL_API),
     ] {
         let command = put_tenant("acme", limits(|limits| limits.rate_limit = rate_limit));
         assert_eq!(command.level(), level, "{rate_limit:?}");
-        let mut shard = Shard::new();
+        let mut shard = TestShard::new();
         shard.run(command);
         let stored = shard.reopen().view().tenant_status("acme");
         assert_eq!(stored.map(|stored| stored.config.limits.rate_limit), Some(rate_limit));
@@ -283,13 +290,13 @@ fn the_default_rate_limits_of_all_releases_need_no_level_and_are_kept() {
 }
 
 #[test]
-fn an_overlap_of_credentials_needs_its_level_and_is_kept() {
+fn credential_overlap_needs_its_level_and_persists() {
     let mut overlap = config("u", TenantLimits::default());
     assert_eq!(put_config("acme", overlap.clone()).level(), crate::state::Level::FIRST);
     (overlap.credential_generation, overlap.previous_credential_issued_at) = (2, Some(7));
     let command = put_config("acme", overlap.clone());
     assert_eq!(command.level(), crate::state::Level::SHARDS);
-    let mut shard = Shard::new();
+    let mut shard = TestShard::new();
     shard.run(command);
     assert_eq!(
         shard.reopen().view().tenant_status("acme").map(|stored| stored.config),

@@ -9,7 +9,7 @@ const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
 
 fn put_at(timestamp_ms: u64, key: &str, value: &str) -> Command {
-    Command::one(ACME, Operation::Put(plain(key, value)).said_at(Some(timestamp_ms)))
+    Command::single(ACME, Operation::Put(new_put(key, value)).with_timestamp(Some(timestamp_ms)))
 }
 
 pub(super) fn delete_at(timestamp_ms: u64, key: &str) -> Command {
@@ -18,30 +18,30 @@ pub(super) fn delete_at(timestamp_ms: u64, key: &str) -> Command {
         key: key.to_owned(),
         condition,
     };
-    Command::one(ACME, Operation::Delete(delete).said_at(Some(timestamp_ms)))
+    Command::single(ACME, Operation::Delete(delete).with_timestamp(Some(timestamp_ms)))
 }
 
 fn stale(stored_ms: u64) -> Response {
     refused(Refusal::StaleTimestamp { stored_ms })
 }
 
-fn timestamp(shard: &Shard, key: &str) -> Option<u64> {
+fn timestamp(shard: &TestShard, key: &str) -> Option<u64> {
     shard.view().get(ACME, key, shard.now_ms).unwrap().unwrap().timestamp_ms
 }
 
 /// The rows of tombstones, and their bytes as they are counted.
-fn tombstones(shard: &Shard) -> (usize, u64) {
+fn tombstones(shard: &TestShard) -> (usize, u64) {
     let view = shard.view();
     (view.rows(Keyspace::Tombstones).count(), view.tombstone_bytes(ACME))
 }
 
 /// Removes tombstones as the leader does, while it is due.
-fn reap_tombstones(shard: &mut Shard, limit: Bound) -> u32 {
+fn reap_tombstones(shard: &mut TestShard, limit: WorkLimit) -> u32 {
     let mut removed = 0;
     while let Some(tenant) = shard.view().reap_tombstones_due(None) {
         let old = shard.view().old_tombstones(tenant, limit).unwrap();
         match shard.run(Command::reap_tombstones(tenant, old)) {
-            Response::Swept { removed: some, .. } => removed += some,
+            Response::Swept { removed: count, .. } => removed += count,
             other => panic!("{other:?}"),
         }
     }
@@ -50,8 +50,8 @@ fn reap_tombstones(shard: &mut Shard, limit: Bound) -> u32 {
 
 /// covers row 98
 #[test]
-fn an_older_write_does_not_replace_a_later_one() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn older_write_does_not_replace_a_newer_one() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     accepted(&shard.run(put_at(START - 5, "a", "late")));
     let before = (shard.view().revision(), shard.view().digest());
     assert_eq!(shard.run(put_at(START - 6, "a", "early")), stale(START - 5));
@@ -70,15 +70,15 @@ fn an_older_write_does_not_replace_a_later_one() {
     accepted(&shard.run(put_at(START + 5_000, "a", "ahead")));
     accepted(&shard.put("a", "plain"));
     assert_eq!(timestamp(&shard, "a"), Some(START + 5_000));
-    shard.pass(60_000);
+    shard.advance(60_000);
     accepted(&shard.put("a", "plain"));
     assert_eq!(timestamp(&shard, "a"), Some(START + 60_000));
     assert_eq!(shard.run(put_at(START + 59_999, "a", "early")), stale(START + 60_000));
 }
 
 #[test]
-fn a_record_that_never_met_a_timestamp_has_none_and_was_written_when_it_was() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn record_without_a_timestamp_compares_by_its_write_time() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("a", "1");
     shard.put("a", "2");
     shard.run(delete("a"));
@@ -91,8 +91,8 @@ fn a_record_that_never_met_a_timestamp_has_none_and_was_written_when_it_was() {
 
 /// covers row 100
 #[test]
-fn an_older_write_does_not_bring_a_deleted_record_back() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn older_write_does_not_resurrect_a_deleted_record() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_at(START - 9, "a", "v"));
     assert_eq!(shard.run(delete_at(START - 5, "a")), deleted(Some(3)));
     assert_eq!(shard.run(delete_at(START - 5, "never")), deleted(None));
@@ -118,30 +118,30 @@ fn an_older_write_does_not_bring_a_deleted_record_back() {
 
 /// However a record goes, its timestamp stays; whether its row was removed yet makes no difference.
 #[test]
-fn what_expires_is_evicted_or_lies_in_a_range_leaves_its_timestamp() {
+fn timestamp_outlives_expiry_eviction_and_range_delete() {
     for is_swept in [false, true] {
-        let mut shard = Shard::with(limits(|limits| {
+        let mut shard = TestShard::with_tenant(limits(|limits| {
             limits.quota_keys = 3;
             limits.eviction = Eviction::LeastRecentlyUsed;
         }));
         let expiring = Put {
             ttl: Ttl::For(1_000),
-            ..plain("expired", "v")
+            ..new_put("expired", "v")
         };
-        shard.run(Command::one(ACME, Operation::Put(expiring).said_at(Some(START - 5))));
+        shard.run(Command::single(ACME, Operation::Put(expiring).with_timestamp(Some(START - 5))));
         shard.run(put_at(START - 5, "range/a", "v"));
         shard.run(put_at(START - 5, "evicted", "v"));
-        let for_room = Write {
+        let evicting = Write {
             victims: vec!["evicted".to_owned()],
-            ..Write::one(ACME, Operation::Put(plain("new", "v")))
+            ..Write::single(ACME, Operation::Put(new_put("new", "v")))
         };
-        accepted(&shard.run(Command::Write(for_room)));
-        shard.pass(1_000);
+        accepted(&shard.run(Command::Write(evicting)));
+        shard.advance(1_000);
         let (tenant, prefix) = (ACME, "range/".to_owned());
         shard.run(Command::DeleteRange { tenant, prefix });
         if is_swept {
             shard.sweep(10);
-            let hidden = shard.view().hidden(ACME, None, 10).unwrap().unwrap();
+            let hidden = shard.view().hidden_keys(ACME, None, 10).unwrap().unwrap();
             shard.run(Command::reap_range(ACME, hidden));
             assert_eq!(tombstones(&shard).0, 2 * 3);
         }
@@ -158,52 +158,52 @@ fn what_expires_is_evicted_or_lies_in_a_range_leaves_its_timestamp() {
 
 /// Writes and deletions of one key give the same record in whatever order they come, and whatever is swept in between.
 #[test]
-fn every_order_of_arrival_ends_alike() {
+fn result_is_independent_of_arrival_order() {
     let seed = std::env::var("KVFLEET_SEED").map_or(7, |seed| seed.parse().unwrap());
     println!("KVFLEET_SEED={seed}");
-    let mut random = Rng::with_seed(seed);
-    let mut shard = Shard::with(TenantLimits::default());
+    let mut rng = Rng::with_seed(seed);
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for round in 0..60 {
         let key = format!("k{round}");
-        let last = random.u64(2..7);
-        let mut writes: Vec<_> = (0..=last).map(|n| (n, random.bool())).collect();
-        let wanted = writes.last().filter(|(_, is_put)| *is_put).map(|(n, _)| format!("v{n}"));
-        random.shuffle(&mut writes);
+        let last = rng.u64(2..7);
+        let mut writes: Vec<_> = (0..=last).map(|n| (n, rng.bool())).collect();
+        let expected = writes.last().filter(|(_, is_put)| *is_put).map(|(n, _)| format!("v{n}"));
+        rng.shuffle(&mut writes);
         for (n, is_put) in &writes {
-            let at = START + n;
+            let timestamp_ms = START + n;
             shard.run(if *is_put {
-                put_at(at, &key, &format!("v{n}"))
+                put_at(timestamp_ms, &key, &format!("v{n}"))
             } else {
-                delete_at(at, &key)
+                delete_at(timestamp_ms, &key)
             });
-            if random.u8(..4) == 0 {
+            if rng.u8(..4) == 0 {
                 shard.sweep(10);
             }
         }
-        assert_eq!(shard.value(&key), wanted, "{writes:?}");
+        assert_eq!(shard.value(&key), expected, "{writes:?}");
     }
     shard.view().scrub().unwrap();
 }
 
 #[test]
-fn old_tombstones_go_and_young_ones_stay() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn tombstones_are_reaped_after_their_retention() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for n in 0..20 {
         shard.run(delete_at(START, &format!("old{n}")));
     }
-    shard.pass(HOUR);
+    shard.advance(HOUR);
     shard.run(delete_at(START, "young"));
     shard.run(delete_at(START + 1, "old0"));
-    shard.pass(DAY - HOUR);
+    shard.advance(DAY - HOUR);
     assert_eq!(shard.run(put_at(START - 1, "old1", "early")), stale(START), "to the end of its day");
     assert_eq!(
         shard.view().reap_tombstones_due(None),
         None,
         "they go together with those of the next minute"
     );
-    shard.pass(60_000);
+    shard.advance(60_000);
     shard.put("b", "the clock moves");
-    assert_eq!(reap_tombstones(&mut shard, Bound::rows(7)), 19, "one was renewed");
+    assert_eq!(reap_tombstones(&mut shard, WorkLimit::rows(7)), 19, "one was renewed");
     assert_eq!(tombstones(&shard).0, 2 * 2);
     accepted(&shard.run(put_at(START - 1, "old1", "a new key")));
     assert_eq!(shard.run(put_at(START, "old0", "early")), stale(START + 1));
@@ -217,61 +217,61 @@ fn old_tombstones_go_and_young_ones_stay() {
         ..Settings::default()
     };
     assert!(matches!(shard.run(Command::PutSettings(settings)), Response::Settings(_)));
-    assert_eq!(reap_tombstones(&mut shard.reopen(), Bound::STEP), 2);
+    assert_eq!(reap_tombstones(&mut shard.reopen(), WorkLimit::STEP), 2);
 }
 
-fn long_name(number: u32) -> String {
+fn long_key(number: u32) -> String {
     format!("{number:0>2000}")
 }
 
 /// Deletes until that is refused, and answers why.
-fn fill_with_tombstones(shard: &mut Shard) -> Option<Refusal> {
+fn fill_with_tombstones(shard: &mut TestShard) -> Option<Refusal> {
     let mut deletions = (0..6_000).map(|n| {
         let condition = Condition::None;
         Operation::Delete(Delete {
-            key: long_name(n),
+            key: long_key(n),
             condition,
         })
-        .said_at(Some(START))
+        .with_timestamp(Some(START))
     });
     let mut left = 6_000;
-    let mut full = None;
-    while left > 0 && full.is_none() {
+    let mut refusal = None;
+    while left > 0 && refusal.is_none() {
         let operations: Vec<_> = deletions.by_ref().take(500).collect();
         left -= operations.len();
-        shard.pass(1);
-        let answer = shard.run(Command::Write(Write {
+        shard.advance(1);
+        let response = shard.run(Command::Write(Write {
             operations,
-            ..Write::one(ACME, Operation::Put(plain("", "")))
+            ..Write::single(ACME, Operation::Put(new_put("", "")))
         }));
-        let Response::Written { answers } = answer else {
-            panic!("{answer:?}")
+        let Response::Written { results } = response else {
+            panic!("{response:?}")
         };
-        full = answers.into_iter().find_map(Result::err);
+        refusal = results.into_iter().find_map(Result::err);
     }
-    full
+    refusal
 }
 
 #[test]
-fn a_tenant_keeps_no_more_tombstones_than_bytes_of_its_quota() {
-    let mut shard = Shard::with(limits(|limits| limits.quota_storage = 1));
-    let full = fill_with_tombstones(&mut shard);
+fn tombstone_bytes_are_bounded_per_tenant() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_storage = 1));
+    let refusal = fill_with_tombstones(&mut shard);
     let limit = 20 << 20;
-    assert_eq!(full, Some(Refusal::TooManyTombstones { limit }), "the next ones wait");
+    assert_eq!(refusal, Some(Refusal::TooManyTombstones { limit }), "the next ones wait");
     assert!(tombstones(&shard).1 < limit + 5_000);
-    assert_eq!(shard.used(), (0, 0), "they are outside the quota");
-    reap_tombstones(&mut shard, Bound::STEP);
+    assert_eq!(shard.usage(), (0, 0), "they are outside the quota");
+    reap_tombstones(&mut shard, WorkLimit::STEP);
     let (_, bytes) = tombstones(&shard);
     assert!((14 << 20..=16 << 20).contains(&bytes), "{bytes}");
-    let found = |shard: &mut Shard, n| shard.draft().tombstone(ACME, &long_name(n)).unwrap().is_some();
+    let found = |shard: &mut TestShard, n| shard.new_batch().tombstone(ACME, &long_key(n)).unwrap().is_some();
     assert!(!found(&mut shard, 0) && found(&mut shard, 5_000), "the oldest go first");
     shard.view().scrub().unwrap();
 }
 
 /// Nobody can refuse what expires or is evicted: so it leaves no tombstone where a deletion would be refused.
 #[test]
-fn what_expires_or_is_evicted_leaves_no_tombstone_beyond_the_limit() {
-    let mut shard = Shard::with(limits(|limits| limits.quota_storage = 1));
+fn expiry_and_eviction_leave_no_tombstone_above_the_limit() {
+    let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_storage = 1));
     assert!(fill_with_tombstones(&mut shard).is_some());
     shard.run(put_tenant(
         "acme",
@@ -282,25 +282,25 @@ fn what_expires_or_is_evicted_leaves_no_tombstone_beyond_the_limit() {
         }),
     ));
     let before = tombstones(&shard);
-    let cycle = |shard: &mut Shard| {
+    let cycle = |shard: &mut TestShard| {
         let expiring = Put {
             ttl: Ttl::For(1_000),
-            ..plain("expired", "v")
+            ..new_put("expired", "v")
         };
-        accepted(&shard.run(Command::one(ACME, Operation::Put(expiring).said_at(Some(START)))));
+        accepted(&shard.run(Command::single(ACME, Operation::Put(expiring).with_timestamp(Some(START)))));
         accepted(&shard.run(put_at(START, "evicted", "v")));
         accepted(&shard.run(Command::Write(Write {
             victims: vec!["evicted".to_owned()],
-            ..Write::one(ACME, Operation::Put(plain("new", "v")))
+            ..Write::single(ACME, Operation::Put(new_put("new", "v")))
         })));
-        shard.pass(1_000);
+        shard.advance(1_000);
         shard.sweep(10);
         shard.run(delete("new"));
-        assert_eq!((shard.used(), shard.value("evicted")), ((0, 0), None));
+        assert_eq!((shard.usage(), shard.value("evicted")), ((0, 0), None));
     };
     cycle(&mut shard);
     assert_eq!(tombstones(&shard), before);
-    reap_tombstones(&mut shard, Bound::STEP);
+    reap_tombstones(&mut shard, WorkLimit::STEP);
     let before = tombstones(&shard).0;
     cycle(&mut shard);
     assert_eq!(tombstones(&shard).0, before + 2 * 2, "there is room again");
@@ -308,15 +308,15 @@ fn what_expires_or_is_evicted_leaves_no_tombstone_beyond_the_limit() {
 }
 
 #[test]
-fn the_tombstones_of_a_deleted_tenant_go_too() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn tombstones_of_a_deleted_tenant_are_reaped() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_at(START, "a", "v"));
     for n in 0..10 {
         shard.run(delete_at(START, &format!("k{n}")));
     }
-    shard.run(remove("acme", "uid-1"));
+    shard.run(delete_tenant("acme", "uid-1"));
     let mut shard = shard.reopen();
-    assert_eq!(reap_tombstones(&mut shard, Bound::rows(3)), 10);
+    assert_eq!(reap_tombstones(&mut shard, WorkLimit::rows(3)), 10);
     shard.reap(100);
     assert_eq!(tombstones(&shard), (0, 0));
     shard.view().scrub().unwrap();
@@ -325,31 +325,31 @@ fn the_tombstones_of_a_deleted_tenant_go_too() {
 }
 
 #[test]
-fn a_write_that_is_taken_back_leaves_no_tombstone() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn rolled_back_write_leaves_no_tombstone() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_at(START, "a", "v"));
     shard.run(delete_at(START, "b"));
     let before = (shard.view().digest(), tombstones(&shard));
     let operations = [delete_at(START + 1, "a"), put_at(START + 1, "b", "v"), put_at(START - 1, "a", "v")];
-    let operations = operations.iter().map(|command| command.operation().unwrap().clone());
+    let operations = operations.iter().map(|command| command.single_operation().unwrap().clone());
     let write = Write {
         operations: operations.collect(),
         all_or_nothing: true,
-        ..Write::one(ACME, Operation::Put(plain("", "")))
+        ..Write::single(ACME, Operation::Put(new_put("", "")))
     };
     let stored_ms = START + 1;
     assert_eq!(
         shard.run(Command::Write(write)),
-        not_written(Part::Operation(2), Refusal::StaleTimestamp { stored_ms })
+        not_written(WritePart::Operation(2), Refusal::StaleTimestamp { stored_ms })
     );
     assert_eq!((shard.view().digest(), tombstones(&shard)), before);
     assert_eq!(shard.value("a").unwrap(), "v");
 }
 
 #[test]
-fn a_timestamp_travels_with_its_operation_and_needs_a_level() {
+fn timestamp_round_trips_and_needs_a_level() {
     let command = put_at(START, "a", "v");
-    assert_eq!((command.level(), delete_at(0, "a").level()), (Level::CONTRACT, Level::CONTRACT));
-    let proposal = Proposal { stamp_ms: START, command };
+    assert_eq!((command.level(), delete_at(0, "a").level()), (Level::FULL_API, Level::FULL_API));
+    let proposal = Proposal { time_ms: START, command };
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
 }

@@ -1,10 +1,10 @@
 use super::*;
 
 #[test]
-fn each_way_to_say_it_against_each_configuration() {
+fn ttl_resolves_against_the_default_and_maximum() {
     const TEN_YEARS: u64 = 315_360_000_000;
-    let mut shard = Shard::with(TenantLimits::default());
-    let configure = |shard: &mut Shard, default, maximum| {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    let configure = |shard: &mut TestShard, default, maximum| {
         let limits = limits(|limits| {
             limits.ttl_default_ms = default;
             limits.ttl_max_ms = maximum;
@@ -39,7 +39,7 @@ fn each_way_to_say_it_against_each_configuration() {
         configure(&mut shard, default, maximum);
         let found = match shard.run(put_with("k", "v", ttl, Condition::None)) {
             Response::Refused(refusal) => Err(refusal),
-            answer => Ok(accepted(&answer).expires_at_ms.map(|expires| expires - START)),
+            response => Ok(accepted(&response).expires_at_ms.map(|expires| expires - START)),
         };
         assert_eq!(found, expected, "{ttl:?}, default {default:?}, maximum {maximum:?}");
     }
@@ -49,85 +49,85 @@ fn each_way_to_say_it_against_each_configuration() {
 }
 
 #[test]
-fn an_expired_record_is_absent_before_any_sweep() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn expired_record_is_absent_before_any_sweep() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_with("a", "v", Ttl::For(2_000), Condition::None));
     shard.put("b", "v");
-    shard.pass(1_999);
-    assert_eq!((shard.value("a").is_some(), shard.used()), (true, (4, 2)));
-    shard.pass(1);
+    shard.advance(1_999);
+    assert_eq!((shard.value("a").is_some(), shard.usage()), (true, (4, 2)));
+    shard.advance(1);
     assert_eq!(shard.value("a"), None, "from the very moment on, although the log has not moved");
-    assert_eq!(shard.used(), (4, 1), "its key is not counted, its bytes are until the sweep");
-    let (found, _) = page(&shard.view(), ACME, &ScanRange::default(), items(10), shard.now_ms).unwrap();
+    assert_eq!(shard.usage(), (4, 1), "its key is not counted, its bytes are until the sweep");
+    let (found, _) = page(&shard.view(), ACME, &ScanRange::default(), max_items(10), shard.now_ms).unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(shard.run(delete("a")), deleted(None));
     assert_eq!(shard.run(put_with("a", "w", Ttl::Never, Condition::Present)), unmet(0));
     let status = shard.view().tenant_status("acme").unwrap();
     assert_eq!((status.usage.storage, status.usage.keys), (4, 1));
     let shard = shard.reopen();
-    assert_eq!(shard.used(), (4, 1), "the count of expired rows is found again after a restart");
+    assert_eq!(shard.usage(), (4, 1), "the count of expired rows is found again after a restart");
 }
 
 #[test]
-fn a_stamp_that_goes_back_does_not_bring_anything_back() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn clock_regression_does_not_resurrect_expired_records() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_with("a", "v", Ttl::For(1_000), Condition::None));
-    shard.pass(1_000);
+    shard.advance(1_000);
     shard.sweep(0);
     shard.now_ms -= 900;
     assert_eq!(shard.value("a"), None, "a reader whose clock is behind the log's");
-    let answer = shard.run(put_with("b", "v", Ttl::For(1_000), Condition::None));
-    assert_eq!(answer, written(3, true, Some(START + 2_000)));
-    assert_eq!(shard.view().stamp_ms(), START + 1_000);
+    let response = shard.run(put_with("b", "v", Ttl::For(1_000), Condition::None));
+    assert_eq!(response, written(3, true, Some(START + 2_000)));
+    assert_eq!(shard.view().clock_ms(), START + 1_000);
 }
 
 #[test]
-fn a_sweep_returns_bytes_earliest_first_and_takes_a_revision_each() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn sweep_frees_earliest_first_with_one_revision_per_record() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for (key, seconds) in [("c", 3), ("a", 1), ("b", 2), ("d", 60)] {
         shard.run(put_with(key, "v", Ttl::For(seconds * 1_000), Condition::None));
     }
     shard.put("e", "v");
-    assert_eq!(shard.due(), Some(START + 1_000));
-    shard.pass(5_000);
+    assert_eq!(shard.sweep_due(), Some(START + 1_000));
+    shard.advance(5_000);
     assert_eq!(shard.sweep(2), swept(2, true));
     assert_eq!(shard.view().revision(), 8);
-    assert!(shard.due().is_some_and(|due| due <= shard.now_ms), "more is due at once");
-    assert_eq!(shard.used(), (6, 2));
+    assert!(shard.sweep_due().is_some_and(|due| due <= shard.now_ms), "more is due at once");
+    assert_eq!(shard.usage(), (6, 2));
     assert_eq!(shard.sweep(2), swept(1, false));
-    assert_eq!(shard.used(), (4, 2));
-    assert_eq!(shard.due(), Some(START + 60_000));
+    assert_eq!(shard.usage(), (4, 2));
+    assert_eq!(shard.sweep_due(), Some(START + 60_000));
     assert_eq!(shard.sweep(2), swept(0, false));
     assert_eq!(shard.view().revision(), 9);
     let mut shard = shard.reopen();
-    assert_eq!(shard.due(), Some(START + 60_000));
+    assert_eq!(shard.sweep_due(), Some(START + 60_000));
     shard.run(put_with("early", "v", Ttl::For(1_000), Condition::None));
-    shard.pass(1_000);
+    shard.advance(1_000);
     assert_eq!(shard.sweep(2), swept(1, false), "the cursor did not run ahead");
 }
 
 /// Without the cursor each sweep would walk the tombstones of all earlier ones: after a million, 24 to 171 ms to find the first row.
 #[test]
-fn a_sweep_leaves_off_where_the_next_begins() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn sweep_stores_its_cursor() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     for key in ["a", "b", "c"] {
         shard.run(put_with(key, "v", Ttl::Until(START + 1_000), Condition::None));
     }
-    shard.pass(1_000);
+    shard.advance(1_000);
     shard.sweep(2);
     let row = |key| (Keyspace::Meta, keys::TTL_CURSOR.to_vec(), keys::ttl(START + 1_000, ACME, key));
     assert!(shard.dump().contains(&row("b")));
 }
 
 #[test]
-fn many_records_of_one_moment_are_swept_in_steps() {
-    let mut shard = Shard::with(TenantLimits::default());
+fn simultaneous_expiries_are_swept_in_steps() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run_all(expiring(250));
-    shard.pass(5_000);
+    shard.advance(5_000);
     let steps = [(); 3].map(|()| shard.sweep(100));
     assert_eq!(steps, [swept(100, true), swept(100, true), swept(50, false)]);
-    assert_eq!(shard.used(), (0, 0));
-    assert_eq!(shard.due(), None);
+    assert_eq!(shard.usage(), (0, 0));
+    assert_eq!(shard.sweep_due(), None);
     let rows = shard.dump();
     assert!(
         rows.iter()

@@ -3,26 +3,26 @@
 
 use super::View;
 use crate::{
-    state::{keys, maintain::Bound, tenants::TenantId, usage::Standing},
+    state::{keys, maintenance::WorkLimit, tenants::TenantId, usage::QuotaUsage},
     storage::{Direction, Keyspace, StoreError},
 };
 
 /// How many expired records are looked at for one tenant's usage: some 10 ms.
-const USAGE_ROWS: usize = 10_000;
+const MAX_USAGE_ROWS: usize = 10_000;
 /// How many are searched for those of one tenant: some 100 ms.
-const SEARCHED_ROWS: usize = 100_000;
+const MAX_SEARCH_ROWS: usize = 100_000;
 /// Rows of other tenants that a search for an unrecorded expiry skips before it assumes one.
-const UNRECORDED_ROWS: usize = 256;
+const MAX_SKIPPED_ROWS: usize = 256;
 /// Keys for one sweep together, about.
-const EXPIRED_BYTES: usize = 64 << 10;
+const MAX_KEY_BYTES: usize = 64 << 10;
 
 /// Records of one tenant that wait for a sweep.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Expired {
+pub struct ExpiredKeys {
     /// Their keys.
     pub keys: Vec<String>,
     /// Whether there are no others.
-    pub whole: bool,
+    pub complete: bool,
 }
 
 impl View {
@@ -37,9 +37,9 @@ impl View {
     /// # Errors
     /// Those of the store.
     pub fn has_unrecorded_expiry(&self, tenant: TenantId, now_ms: u64) -> Result<bool, StoreError> {
-        let unrecorded = keys::ttl_until(keys::ttl_end(self.tables.clock_ms), self.moment(now_ms));
+        let unrecorded = keys::ttl_until(keys::ttl_end(self.tables.clock_ms), self.effective_time(now_ms));
         for (skipped, row) in self.reader.range(Keyspace::Ttl, unrecorded, Direction::Ascending).enumerate() {
-            if skipped == UNRECORDED_ROWS || keys::parse_ttl(&row?.0)?.1 == tenant {
+            if skipped == MAX_SKIPPED_ROWS || keys::parse_ttl(&row?.0)?.1 == tenant {
                 return Ok(true);
             }
         }
@@ -53,34 +53,34 @@ impl View {
     ///
     /// # Errors
     /// Those of the store.
-    pub(crate) fn standing_at(&self, tenant: TenantId, now_ms: u64) -> Result<Standing, StoreError> {
-        let mut standing = Standing {
-            counting: false,
-            ..self.tables.standing(tenant)
+    pub(crate) fn quota_usage_at(&self, tenant: TenantId, now_ms: u64) -> Result<QuotaUsage, StoreError> {
+        let mut usage = QuotaUsage {
+            has_uncounted: false,
+            ..self.tables.quota_usage(tenant)
         };
         if self.tables.next_expiry_ms > now_ms {
-            return Ok(standing);
+            return Ok(usage);
         }
         let rows = self
             .reader
             .range(Keyspace::Ttl, self.tables.uncounted(now_ms), Direction::Ascending);
-        for (looked, row) in rows.enumerate() {
-            if looked == USAGE_ROWS {
-                standing.counting = true;
+        for (scanned, row) in rows.enumerate() {
+            if scanned == MAX_USAGE_ROWS {
+                usage.has_uncounted = true;
                 break;
             }
             if keys::parse_ttl(&row?.0)?.1 == tenant {
-                standing.keys = standing.keys.saturating_sub(1);
-                standing.expired += 1;
+                usage.keys = usage.keys.saturating_sub(1);
+                usage.expired += 1;
             }
         }
-        Ok(standing)
+        Ok(usage)
     }
 
     /// The same as far as it has been counted, from memory: records that have expired in the last moments, or together with very many
     /// others, may be among the keys.
-    pub(crate) fn standing(&self, tenant: TenantId) -> Standing {
-        self.tables.standing(tenant)
+    pub(crate) fn quota_usage(&self, tenant: TenantId) -> QuotaUsage {
+        self.tables.quota_usage(tenant)
     }
 
     /// Keys of a tenant's records that are expired and not swept, earliest first: as many as one `SweepTenant` takes. Looks at up to
@@ -88,16 +88,16 @@ impl View {
     ///
     /// # Errors
     /// Those of the store.
-    pub fn expired_of(&self, tenant: TenantId, now_ms: u64) -> Result<Expired, StoreError> {
-        let mut expired = Expired {
+    pub fn expired_keys(&self, tenant: TenantId, now_ms: u64) -> Result<ExpiredKeys, StoreError> {
+        let mut expired = ExpiredKeys {
             keys: Vec::new(),
-            whole: true,
+            complete: true,
         };
         let mut bytes = 0;
-        let waiting = keys::ttl_until(self.tables.ttl_cursor.clone(), self.moment(now_ms));
-        for (looked, row) in self.reader.range(Keyspace::Ttl, waiting, Direction::Ascending).enumerate() {
-            if looked == SEARCHED_ROWS || expired.keys.len() >= Bound::STEP.rows as usize || bytes >= EXPIRED_BYTES {
-                expired.whole = false;
+        let range = keys::ttl_until(self.tables.ttl_cursor.clone(), self.effective_time(now_ms));
+        for (scanned, row) in self.reader.range(Keyspace::Ttl, range, Direction::Ascending).enumerate() {
+            if scanned == MAX_SEARCH_ROWS || expired.keys.len() >= WorkLimit::STEP.rows as usize || bytes >= MAX_KEY_BYTES {
+                expired.complete = false;
                 break;
             }
             let (row, _) = row?;
@@ -115,11 +115,11 @@ impl View {
     ///
     /// # Errors
     /// Those of the store.
-    pub fn sweep_due(&self, looked_ms: u64, until_ms: u64) -> Result<Option<u64>, StoreError> {
-        if self.tables.expired > 0 || self.tables.counting() {
+    pub fn sweep_due(&self, scanned_ms: u64, until_ms: u64) -> Result<Option<u64>, StoreError> {
+        if self.tables.expired > 0 || self.tables.has_uncounted() {
             return Ok(Some(self.tables.clock_ms));
         }
-        let from = self.tables.ttl_counted.clone().max(keys::ttl_end(looked_ms));
+        let from = self.tables.ttl_counted.clone().max(keys::ttl_end(scanned_ms));
         let mut rows = self
             .reader
             .range(Keyspace::Ttl, keys::ttl_until(from, until_ms), Direction::Ascending);

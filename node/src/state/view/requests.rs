@@ -13,9 +13,9 @@ impl View {
     ///
     /// # Errors
     /// Those of the store.
-    pub fn answer_to(&self, tenant: TenantId, request: &RequestId) -> Result<Option<Result<Response, Refusal>>, StoreError> {
+    pub fn cached_response(&self, tenant: TenantId, request: &RequestId) -> Result<Option<Result<Response, Refusal>>, StoreError> {
         let row = self.reader.get(Keyspace::Requests, &keys::request(tenant, request.key))?;
-        let remembered = row.map(|row| request_id::remembered(&row, self.tables.clock_ms)).transpose()?;
-        Ok(remembered.flatten().map(|remembered| remembered.answer_to(request)))
+        let cached = row.map(|row| request_id::decode_cached(&row, self.tables.clock_ms)).transpose()?;
+        Ok(cached.flatten().map(|cached| cached.response_for(request)))
     }
 }

@@ -30,12 +30,12 @@ pub struct ScanRange {
     /// Keys that have it somewhere after the prefix are told as one, by what they share up to its first place and with it. Not empty.
     pub delimiter: Option<String>,
     /// Keys that begin with it were told as one already: neither they nor what comes before them in the order of the scan.
-    pub told: Option<String>,
+    pub skip_prefix: Option<String>,
 }
 
 /// What a page looked at last: the next one goes on after it ([`ScanRange::after`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reached {
+pub enum ScanPosition {
     /// A key.
     Key(String),
     /// All keys that begin with it, told as one.
@@ -44,16 +44,16 @@ pub enum Reached {
 
 impl ScanRange {
     /// What is left of it after a page that ended so.
-    pub fn after(mut self, reached: Reached) -> Self {
-        match reached {
-            Reached::Key(key) => self.start_after = Some(key),
-            Reached::Prefix(prefix) => self.told = Some(prefix),
+    pub fn after(mut self, position: ScanPosition) -> Self {
+        match position {
+            ScanPosition::Key(key) => self.start_after = Some(key),
+            ScanPosition::Prefix(prefix) => self.skip_prefix = Some(prefix),
         }
         self
     }
 
     /// By what a key of this range is told, if not by itself.
-    fn folded<'k>(&self, key: &'k str) -> Option<&'k str> {
+    fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.delimiter.as_deref()?;
         let begin = self.prefix.as_ref().map_or(0, String::len);
         let end = begin + key.get(begin..)?.find(delimiter)? + delimiter.len();
@@ -74,9 +74,9 @@ pub struct ScanLimits {
 }
 
 /// Takes the records of a page, in the order of the scan.
-pub trait Collect {
+pub trait PageSink {
     /// Whether it takes values. For a page without them records come with an empty value where it is large, and no large one is read.
-    fn takes_values(&self) -> bool {
+    fn needs_values(&self) -> bool {
         true
     }
 
@@ -96,15 +96,15 @@ pub trait Collect {
 
 /// How a page ended. `L` says what was looked at last.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended<L = Reached> {
+pub enum PageEnd<L = ScanPosition> {
     /// Everything that was asked for has been looked at.
-    AtTheEnd,
+    Complete,
     /// There may be more after this.
     After(L),
     /// There was no room for the first record.
-    NoRoom,
+    NoSpace,
     /// No request waits for the page any more.
-    Unwanted,
+    Cancelled,
 }
 
 impl View {
@@ -119,67 +119,67 @@ impl View {
         range: &ScanRange,
         limits: ScanLimits,
         now_ms: u64,
-        is_wanted: &dyn Fn() -> bool,
-        page: &mut dyn Collect,
-    ) -> Result<Ended, StoreError> {
+        is_needed: &dyn Fn() -> bool,
+        page: &mut dyn PageSink,
+    ) -> Result<PageEnd, StoreError> {
         if self.tables.tenants.by_id(tenant).is_none() {
-            return Ok(Ended::AtTheEnd);
+            return Ok(PageEnd::Complete);
         }
-        let now_ms = self.moment(now_ms);
+        let now_ms = self.effective_time(now_ms);
         let direction = if range.reverse {
             Direction::Descending
         } else {
             Direction::Ascending
         };
         let deletes = self.tables.ranges.of(tenant);
-        let mut left = limits;
-        let mut last: Option<Looked> = None;
+        let mut budget = limits;
+        let mut last: Option<LastVisited> = None;
         let mut rows = self.reader.range(Keyspace::Records, key_range(tenant, range), direction);
         loop {
-            if !is_wanted() {
-                return Ok(Ended::Unwanted);
+            if !is_needed() {
+                return Ok(PageEnd::Cancelled);
             }
             if let Some(last) = &last
-                && (left.rows == 0 || left.read_bytes == 0)
+                && (budget.rows == 0 || budget.read_bytes == 0)
             {
-                return last.ended();
+                return last.page_end();
             }
             let Some(row) = rows.next() else {
-                return Ok(Ended::AtTheEnd);
+                return Ok(PageEnd::Complete);
             };
             let (row, value) = row?;
-            left.rows = left.rows.saturating_sub(1);
-            left.read_bytes = left.read_bytes.saturating_sub((row.len() + value.len()) as u64);
+            budget.rows = budget.rows.saturating_sub(1);
+            budget.read_bytes = budget.read_bytes.saturating_sub((row.len() + value.len()) as u64);
             let header = Header::decode(&value).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
-            let mut told = None;
+            let mut group = None;
             let key = key_of(&row)?;
             if !header.is_expired(now_ms) && !deletes.iter().any(|delete| delete.hides(key, header.revision)) {
-                told = range.folded(key).map(str::to_owned);
+                group = range.common_prefix(key).map(str::to_owned);
                 // Only now it is certain that there are more.
-                let mut added = left.items > 0 && (told.is_some() || page.may_fit(&header));
-                if added && let Some(prefix) = &told {
+                let mut added = budget.items > 0 && (group.is_some() || page.may_fit(&header));
+                if added && let Some(prefix) = &group {
                     added = page.add_prefix(prefix);
                 } else if added {
-                    let record = if (header.is_apart() || header.long_list().is_some()) && page.takes_values() {
-                        left.read_bytes = left.read_bytes.saturating_sub(header.value_length());
-                        self.whole(&row, header)?
+                    let record = if (header.is_separate() || header.long_list().is_some()) && page.needs_values() {
+                        budget.read_bytes = budget.read_bytes.saturating_sub(header.value_length());
+                        self.load_record(&row, header)?
                     } else {
-                        header.with(None)
+                        header.into_record(None)
                     };
                     added = page.add(key, &record);
                 }
                 if !added {
-                    return last.as_ref().map_or(Ok(Ended::NoRoom), Looked::ended);
+                    return last.as_ref().map_or(Ok(PageEnd::NoSpace), LastVisited::page_end);
                 }
-                left.items -= 1;
+                budget.items -= 1;
             }
-            last = Some(match told {
-                None => Looked::Row(row),
+            last = Some(match group {
+                None => LastVisited::Row(row),
                 Some(prefix) => {
                     // However many rows the prefix stands for, no other of them is read.
-                    let rest = range.clone().after(Reached::Prefix(prefix.clone()));
+                    let rest = range.clone().after(ScanPosition::Prefix(prefix.clone()));
                     rows = self.reader.range(Keyspace::Records, key_range(tenant, &rest), direction);
-                    Looked::Prefix(prefix)
+                    LastVisited::Prefix(prefix)
                 }
             });
         }
@@ -187,16 +187,16 @@ impl View {
 }
 
 /// What was looked at last. A row is taken apart only when the page ends there.
-enum Looked {
+enum LastVisited {
     Row(Bytes),
     Prefix(String),
 }
 
-impl Looked {
-    fn ended(&self) -> Result<Ended, StoreError> {
-        Ok(Ended::After(match self {
-            Looked::Row(row) => Reached::Key(key_of(row)?.to_owned()),
-            Looked::Prefix(prefix) => Reached::Prefix(prefix.clone()),
+impl LastVisited {
+    fn page_end(&self) -> Result<PageEnd, StoreError> {
+        Ok(PageEnd::After(match self {
+            LastVisited::Row(row) => ScanPosition::Key(key_of(row)?.to_owned()),
+            LastVisited::Prefix(prefix) => ScanPosition::Prefix(prefix.clone()),
         }))
     }
 }
@@ -214,18 +214,19 @@ fn key_range(tenant: TenantId, range: &ScanRange) -> KeyRange {
         start_after,
         reverse,
         delimiter: _,
-        told,
+        skip_prefix,
     } = range;
-    let [prefix, start, end, start_after, told] = [prefix, start, end, start_after, told].map(|bound| bound.as_deref().map(str::as_bytes));
+    let [prefix, start, end, start_after, skip_prefix] =
+        [prefix, start, end, start_after, skip_prefix].map(|bound| bound.as_deref().map(str::as_bytes));
     let (after, before) = if *reverse {
-        ([None, None], [start_after, told])
+        ([None, None], [start_after, skip_prefix])
     } else {
         let after_key = start_after.map(|key| [key, &[0]].concat());
-        ([after_key, told.and_then(keys::after_prefix)], [None, None])
+        ([after_key, skip_prefix.and_then(keys::prefix_end)], [None, None])
     };
     let after = after.iter().map(Option::as_deref);
     let lowest = [prefix, start].into_iter().chain(after).flatten().max();
-    let prefix_end = prefix.and_then(keys::after_prefix);
+    let prefix_end = prefix.and_then(keys::prefix_end);
     let highest = [prefix_end.as_deref(), end].into_iter().chain(before).flatten().min();
     let row = |key: &[u8]| [tenant.0.to_be_bytes().as_slice(), key].concat();
     KeyRange {

@@ -1,9 +1,9 @@
 //! Which tombstones are to go. In: a view. Out: whose turn it is, and the oldest of them, as many as one command removes. Absent: the removal
-//! (`maintain::tombstones`).
+//! (`maintenance::tombstones`).
 
 use super::View;
 use crate::state::keys;
-use crate::state::maintain::Bound;
+use crate::state::maintenance::WorkLimit;
 use crate::state::tenants::TenantId;
 use crate::state::tombstone::charge;
 use crate::storage::Direction;
@@ -12,7 +12,7 @@ use crate::storage::StoreError;
 
 /// Tombstones that are to go: as many as one `ReapTombstones` takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Old {
+pub struct OldTombstones {
     /// Of which records.
     pub keys: Vec<String>,
     /// They are kept since this moment or before, Unix milliseconds.
@@ -40,26 +40,26 @@ impl View {
     ///
     /// # Errors
     /// Those of the store.
-    pub fn old_tombstones(&self, tenant: TenantId, limit: Bound) -> Result<Old, StoreError> {
-        let until = self.tables.tombstones_until(tenant);
+    pub fn old_tombstones(&self, tenant: TenantId, limit: WorkLimit) -> Result<OldTombstones, StoreError> {
+        let cutoff = self.tables.tombstone_cutoff(tenant);
         let from = keys::tombstones_from(tenant, self.tables.usage.get(tenant).tombstones_from_ms);
-        let (mut names, mut bytes, mut until_ms) = (Vec::new(), 0, 0);
+        let (mut record_keys, mut bytes, mut until_ms) = (Vec::new(), 0, 0);
         // What is left later is not older than the view.
         let mut next_ms = self.tables.clock_ms;
         for row in self.reader.range(Keyspace::Tombstones, from, Direction::Ascending) {
             let (row, _) = row?;
             let (since_ms, key) = keys::parse_tombstone_by_age(&row)?;
-            let is_to_go = since_ms <= until.moment_ms || bytes < until.bytes;
-            if !is_to_go || names.len() >= limit.rows as usize || bytes >= limit.bytes {
+            let is_due = since_ms <= cutoff.time_ms || bytes < cutoff.bytes;
+            if !is_due || record_keys.len() >= limit.rows as usize || bytes >= limit.bytes {
                 next_ms = since_ms;
                 break;
             }
             bytes += charge(key);
             until_ms = since_ms;
-            names.push(key.to_owned());
+            record_keys.push(key.to_owned());
         }
-        Ok(Old {
-            keys: names,
+        Ok(OldTombstones {
+            keys: record_keys,
             until_ms,
             next_ms,
         })

@@ -7,7 +7,7 @@ use std::{
 
 use crate::storage::engine::Engine;
 use crate::storage::keyspace::{Keyspace, PerKeyspace};
-use crate::storage::reclaim::{Limits, Reclaim};
+use crate::storage::reclaim::{CompactionLimits, Compactor};
 use crate::storage::tree_usage::TreeUsage;
 
 /// A large deletion takes many batches. It counts as finished after this long without one.
@@ -17,7 +17,7 @@ const BLOB_QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// Longest wait for deletions to finish.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 /// After a pass the keyspace rests this many times as long. A pass sleeps half of its time, so it compacts a tenth of the time at most.
-const REST_FACTOR: u32 = 4;
+const COOLDOWN_FACTOR: u32 = 4;
 /// Bounds of the least rest. It doubles after each pass that a reader or a lack of space has prevented.
 const MIN_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -62,9 +62,9 @@ impl Reclaimer {
     }
 
     /// Runs the passes that are due, one keyspace at a time. Blocks.
-    pub(super) fn run(&mut self, engine: &Engine, limits: &dyn Fn() -> Option<Limits>, now: Instant) -> fjall::Result<()> {
+    pub(super) fn run(&mut self, engine: &Engine, limits: &dyn Fn() -> Option<CompactionLimits>, now: Instant) -> fjall::Result<()> {
         for keyspace in Keyspace::ALL {
-            let reclaim = Reclaim { engine, keyspace, limits };
+            let reclaim = Compactor { engine, keyspace, limits };
             if !self.has_estimated {
                 estimate_deleted_bytes(&reclaim)?;
             }
@@ -76,7 +76,7 @@ impl Reclaimer {
 }
 
 /// Estimates from the tombstones how much was deleted before the store was opened.
-fn estimate_deleted_bytes(reclaim: &Reclaim<'_>) -> fjall::Result<()> {
+fn estimate_deleted_bytes(reclaim: &Compactor<'_>) -> fjall::Result<()> {
     let tree = reclaim.engine.keyspaces.get(reclaim.keyspace);
     if tree.disk_space() > 0 {
         // Tombstones can be counted only in tables.
@@ -92,7 +92,7 @@ fn estimate_deleted_bytes(reclaim: &Reclaim<'_>) -> fjall::Result<()> {
 }
 
 impl Schedule {
-    fn run(&mut self, reclaim: &Reclaim<'_>, now: Instant) -> fjall::Result<()> {
+    fn run(&mut self, reclaim: &Compactor<'_>, now: Instant) -> fjall::Result<()> {
         let tree = reclaim.engine.keyspaces.get(reclaim.keyspace);
         let deleted = reclaim.engine.deleted_bytes.get(reclaim.keyspace).load(Ordering::Relaxed);
         let stale = tree.fragmented_blob_bytes();
@@ -111,9 +111,9 @@ impl Schedule {
         let has_waited = |since: Instant, period| now.saturating_duration_since(since) >= period;
         let started = Instant::now();
         let outcome = match self.due_since {
-            Some(since) if has_waited(self.changed, QUIET_PERIOD) || has_waited(since, MAX_DELAY) => reclaim.deleted_rows(),
+            Some(since) if has_waited(self.changed, QUIET_PERIOD) || has_waited(since, MAX_DELAY) => reclaim.reclaim_deleted(),
             None if !self.is_collected && has_waited(self.stale_changed, BLOB_QUIET_PERIOD) && limits.is_worth(stale, tree) => {
-                reclaim.stale_blobs()
+                reclaim.reclaim_blobs()
             }
             _ => return Ok(()),
         };
@@ -122,7 +122,7 @@ impl Schedule {
             Ok(true) => MIN_BACKOFF,
             Ok(false) | Err(_) => (self.backoff * 2).min(MAX_BACKOFF),
         };
-        self.not_before = now + took + (took * REST_FACTOR).max(self.backoff);
+        self.not_before = now + took + (took * COOLDOWN_FACTOR).max(self.backoff);
         (self.due_since, self.stale_bytes, self.is_collected) = (None, tree.fragmented_blob_bytes(), true);
         outcome.map(drop)
     }

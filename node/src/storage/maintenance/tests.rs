@@ -6,10 +6,10 @@ use bytes::Bytes;
 use fjall::AbstractTree as _;
 
 use super::*;
-use crate::storage::{Direction, FjallStore, KeyRange, Keyspace, Reader, Store as _, Write, reclaim::Reclaim};
+use crate::storage::{Direction, FjallStore, KeyRange, Keyspace, Reader, RowWrite, Store as _, reclaim::Compactor};
 
 const MIB: u64 = 1 << 20;
-const AMPLE: Limits = Limits {
+const AMPLE: CompactionLimits = CompactionLimits {
     spare_bytes: u64::MAX / 2,
     amplification: AMPLIFICATION,
 };
@@ -19,12 +19,12 @@ fn key(number: u32) -> Vec<u8> {
 }
 
 fn engine(store: &FjallStore) -> Arc<Engine> {
-    store.flushes().engine().unwrap()
+    store.flush_monitor().engine().unwrap()
 }
 
 fn write(store: &mut FjallStore, keyspace: Keyspace, numbers: impl Iterator<Item = u32>, bytes: Option<usize>) {
     let value = bytes.map(|bytes| Bytes::from(vec![7; bytes]));
-    let row = |number| Write {
+    let row = |number| RowWrite {
         keyspace,
         key: key(number),
         value: value.clone(),
@@ -52,7 +52,7 @@ fn file_bytes(directory: &Path) -> u64 {
     std::fs::read_dir(directory).unwrap().flatten().map(size).sum()
 }
 
-fn used(store: &FjallStore, keyspace: Keyspace) -> u64 {
+fn used_bytes(store: &FjallStore, keyspace: Keyspace) -> u64 {
     file_bytes(engine(store).keyspaces.get(keyspace).path())
 }
 
@@ -62,7 +62,7 @@ fn keys(reader: &dyn Reader, keyspace: Keyspace) -> Vec<Vec<u8>> {
 }
 
 /// Runs the reclaimer for a simulated minute.
-fn reclaim(store: &FjallStore, limits: Limits) {
+fn reclaim(store: &FjallStore, limits: CompactionLimits) {
     let now = Instant::now();
     let mut reclaimer = Reclaimer::new(now);
     for second in 0..60 {
@@ -78,9 +78,9 @@ fn deleted_rows_free_their_space_while_the_latest_reader_stays_open() {
         fill(&mut store, keyspace, 0..24, 20_000);
         // Every file keeps some rows.
         write(&mut store, keyspace, (0..2_400).filter(|number| number % 10 != 0), None);
-        let (reader, before) = (store.reader(), used(&store, keyspace));
+        let (reader, before) = (store.reader(), used_bytes(&store, keyspace));
         reclaim(&store, AMPLE);
-        let after = used(&store, keyspace);
+        let after = used_bytes(&store, keyspace);
         assert!(after < before / 4, "{keyspace:?}: {after} of {before} bytes");
         let kept: Vec<_> = (0..2_400).step_by(10).map(key).collect();
         assert_eq!(keys(&*reader, keyspace), kept);
@@ -97,7 +97,7 @@ fn a_single_partly_used_blob_file_is_rewritten() {
     fill(&mut store, Keyspace::Values, 0..1, 50_000);
     write(&mut store, Keyspace::Values, 10..100, None);
     reclaim(&store, AMPLE);
-    assert!(used(&store, Keyspace::Values) < MIB);
+    assert!(used_bytes(&store, Keyspace::Values) < MIB);
     store.reopen().unwrap();
     let rows = store.reader().range(Keyspace::Values, KeyRange::ALL, Direction::Ascending);
     let expected = (0..10).map(|number| (Bytes::from(key(number)), Bytes::from(vec![7; 50_000])));
@@ -108,10 +108,10 @@ fn a_single_partly_used_blob_file_is_rewritten() {
 fn rewriting_a_row_never_undoes_a_concurrent_batch() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
-    let (engine, is_over) = (engine(&store), AtomicBool::new(false));
+    let (engine, is_done) = (engine(&store), AtomicBool::new(false));
     let undone = std::thread::scope(|scope| {
         scope.spawn(|| {
-            while !is_over.load(Ordering::Relaxed) {
+            while !is_done.load(Ordering::Relaxed) {
                 engine.rewrite(Keyspace::Elements, &key(0)).unwrap();
             }
         });
@@ -120,7 +120,7 @@ fn rewriting_a_row_never_undoes_a_concurrent_batch() {
             std::thread::yield_now();
             engine.keyspaces.get(Keyspace::Elements).size_of(key(0)).unwrap() != u32::try_from(*length).ok()
         });
-        is_over.store(true, Ordering::Relaxed);
+        is_done.store(true, Ordering::Relaxed);
         undone
     });
     assert_eq!(undone, None);
@@ -138,7 +138,7 @@ fn a_reader_of_an_earlier_batch_keeps_its_rows() {
 
     drop(reader);
     reclaim(&store, AMPLE);
-    assert!(used(&store, Keyspace::Values) < MIB);
+    assert!(used_bytes(&store, Keyspace::Values) < MIB);
 }
 
 #[test]
@@ -146,13 +146,13 @@ fn files_that_the_engine_has_replaced_are_deleted_without_further_writes() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
     fill(&mut store, Keyspace::Records, 0..1, 20_000);
-    let (engine, before, now) = (engine(&store), used(&store, Keyspace::Records), Instant::now());
+    let (engine, before, now) = (engine(&store), used_bytes(&store, Keyspace::Records), Instant::now());
     engine.keyspaces.get(Keyspace::Records).major_compact().unwrap();
-    assert!(used(&store, Keyspace::Records) > before + MIB);
+    assert!(used_bytes(&store, Keyspace::Records) > before + MIB);
     Flusher::new(now)
         .run(&engine, VolumeBudget::new(None), now + 60 * INTERVAL)
         .unwrap();
-    assert!(used(&store, Keyspace::Records) < before + MIB);
+    assert!(used_bytes(&store, Keyspace::Records) < before + MIB);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn deletions_before_a_restart_are_reclaimed() {
     write(&mut store, Keyspace::Values, 0..200, None);
     store.reopen().unwrap();
     reclaim(&store, AMPLE);
-    assert!(used(&store, Keyspace::Values) < MIB);
+    assert!(used_bytes(&store, Keyspace::Values) < MIB);
     // The journal still has the rows, and replays them.
     store.reopen().unwrap();
     assert_eq!(keys(&*store.reader(), Keyspace::Values).len(), 0);
@@ -185,13 +185,13 @@ fn a_keyspace_that_is_larger_than_the_free_space_is_compacted_in_steps() {
     let mut store = FjallStore::open(directory.path()).unwrap();
     fill(&mut store, Keyspace::Records, 0..24, 20_000);
     write(&mut store, Keyspace::Records, 0..600, None);
-    let before = used(&store, Keyspace::Records);
-    let limits = Limits {
+    let before = used_bytes(&store, Keyspace::Records);
+    let limits = CompactionLimits {
         spare_bytes: 20 * MIB,
         ..AMPLE
     };
     reclaim(&store, limits);
-    let after = used(&store, Keyspace::Records);
+    let after = used_bytes(&store, Keyspace::Records);
     assert!(after < before / 5 * 4, "{after} of {before} bytes");
     assert_eq!(keys(&*store.reader(), Keyspace::Records), (600..2_400).map(key).collect::<Vec<_>>());
 }
@@ -205,12 +205,12 @@ fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing(
     write(&mut store, Keyspace::Usage, 0..1, Some(1));
     write(&mut store, Keyspace::Records, 0..1, None);
     fill(&mut store, Keyspace::Values, 0..9, 80_000);
-    let reclaim = Reclaim {
+    let reclaim = Compactor {
         engine: &engine,
         keyspace: Keyspace::Records,
         limits: &|| Some(AMPLE),
     };
-    assert!(reclaim.deleted_rows().unwrap());
+    assert!(reclaim.reclaim_deleted().unwrap());
     assert_eq!(engine.database.journal_count(), 2);
 
     let mut now = Instant::now();

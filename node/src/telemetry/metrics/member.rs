@@ -4,34 +4,34 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder};
 
-use super::figure::Figure;
+use super::sample::MetricSample;
 
-type Read = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
+type Source = Arc<dyn Fn() -> Vec<MetricSample> + Send + Sync>;
 
 /// Asked at each scrape; shows nothing before the member has opened its data directory. A clone is the same.
 #[derive(Clone, Default)]
-pub struct MemberFigures(Arc<Mutex<Option<Read>>>);
+pub struct MemberMetrics(Arc<Mutex<Option<Source>>>);
 
-impl MemberFigures {
+impl MemberMetrics {
     /// From now on scrapes ask this.
-    pub fn show(&self, read: impl Fn() -> Vec<Figure> + Send + Sync + 'static) {
+    pub fn set_source(&self, read: impl Fn() -> Vec<MetricSample> + Send + Sync + 'static) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(read));
     }
 
-    pub(super) fn read(&self) -> Vec<Figure> {
+    pub(super) fn read(&self) -> Vec<MetricSample> {
         let read = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         read.map(|read| read()).unwrap_or_default()
     }
 }
 
-impl std::fmt::Debug for MemberFigures {
+impl std::fmt::Debug for MemberMetrics {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("MemberFigures")
     }
 }
 
-impl Collector for MemberFigures {
+impl Collector for MemberMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), std::fmt::Error> {
-        self.read().iter().try_for_each(|figure| figure.encode(&mut encoder))
+        self.read().iter().try_for_each(|metric| metric.encode(&mut encoder))
     }
 }

@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
-use super::figure::Figure;
+use super::sample::MetricSample;
 use crate::{
     logging,
-    net::connections::{Roster, RosterFigures},
+    net::connections::{ConnectionLimiter, ConnectionStats},
 };
 
-pub(super) fn figures(ports: &[Arc<Roster>]) -> Vec<Figure> {
-    let ports: Vec<RosterFigures> = ports.iter().map(|roster| roster.figures()).collect();
-    let of_each = |read: fn(&RosterFigures) -> u64| ports.iter().map(|port| (port.port, read(port))).collect::<Vec<_>>();
+pub(super) fn metrics(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
+    let ports: Vec<ConnectionStats> = ports.iter().map(|limiter| limiter.stats()).collect();
+    let per_port = |read: fn(&ConnectionStats) -> u64| ports.iter().map(|port| (port.port, read(port))).collect::<Vec<_>>();
     vec![
-        Figure::gauges("connections", "Connections of a port", "port", of_each(|port| port.open)),
-        Figure::gauges(
+        MetricSample::gauges("connections", "Connections of a port", "port", per_port(|port| port.open)),
+        MetricSample::gauges(
             "connections_limit",
             "The most connections that a port takes at a time",
             "port",
-            of_each(|port| port.limit),
+            per_port(|port| port.limit),
         ),
-        Figure::counters(
+        MetricSample::counters(
             "connections_shed",
             "Connections of a full port that were let go to make room for new ones",
             "port",
-            of_each(|port| port.shed),
+            per_port(|port| port.shed),
         ),
-        Figure::counter(
+        MetricSample::counter(
             "logging_lost_lines",
             "Lines of the process's log that were lost because standard error was not read fast enough",
             logging::lost_lines(),

@@ -14,7 +14,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::logging::Sample;
+use crate::logging::LogSampler;
 
 const REQUESTS_HELP: &str = "Requests answered on the data port";
 const DURATION_HELP: &str = "Time from a request's head to its answer's head on the data port";
@@ -36,23 +36,23 @@ pub struct Observation {
 
 /// Counts requests. A clone counts into the same figures; recording allocates only the first time that a combination is seen.
 #[derive(Clone, Debug)]
-pub struct Requests {
-    answered: Family<Answered, Counter>,
-    latency: Family<Timed, Histogram, fn() -> Histogram>,
+pub struct RequestMetrics {
+    total: Family<CountLabels, Counter>,
+    latency: Family<LatencyLabels, Histogram, fn() -> Histogram>,
     /// In the order of [`Code::ALL`].
-    samples: Arc<[Sample]>,
+    log_samplers: Arc<[LogSampler]>,
     otlp: Option<OtlpInstruments>,
 }
 
 /// The same two metrics in the OpenTelemetry SDK, which cannot observe a histogram that is kept elsewhere.
 #[derive(Clone, Debug)]
 struct OtlpInstruments {
-    answered: otel::Counter<u64>,
+    total: otel::Counter<u64>,
     latency: otel::Histogram<f64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Answered {
+struct CountLabels {
     route: &'static str,
     method: &'static str,
     status: u16,
@@ -60,61 +60,61 @@ struct Answered {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Timed {
+struct LatencyLabels {
     route: &'static str,
     method: &'static str,
 }
 
-impl Default for Requests {
+impl Default for RequestMetrics {
     /// Counters that stand at zero.
     fn default() -> Self {
-        Requests {
-            answered: Family::default(),
+        RequestMetrics {
+            total: Family::default(),
             latency: Family::new_with_constructor(latency_histogram),
-            samples: Code::ALL.iter().map(|_| Sample::new()).collect(),
+            log_samplers: Code::ALL.iter().map(|_| LogSampler::new()).collect(),
             otlp: None,
         }
     }
 }
 
-impl Requests {
+impl RequestMetrics {
     /// Counts one request.
     pub fn observe(&self, observation: Observation) {
         let Observation { route, method, .. } = observation;
-        let answered = Answered {
+        let labels = CountLabels {
             route,
             method,
             status: observation.status,
             code: observation.code.map_or("", Code::as_str),
         };
-        self.answered.get_or_create(&answered).inc();
+        self.total.get_or_create(&labels).inc();
         let elapsed = observation.elapsed.as_secs_f64();
-        self.latency.get_or_create(&Timed { route, method }).observe(elapsed);
+        self.latency.get_or_create(&LatencyLabels { route, method }).observe(elapsed);
         if let Some(otlp) = &self.otlp {
             let (route, method) = (KeyValue::new("route", route), KeyValue::new("method", method));
             otlp.latency.record(elapsed, &[route.clone(), method.clone()]);
-            let status = KeyValue::new("status", answered.status.to_string());
-            otlp.answered.add(1, &[route, method, status, KeyValue::new("code", answered.code)]);
+            let status = KeyValue::new("status", labels.status.to_string());
+            otlp.total.add(1, &[route, method, status, KeyValue::new("code", labels.code)]);
         }
     }
 
     /// Makes this value and its later clones record each request in `meter` too.
-    pub fn also_record_in(&mut self, meter: &otel::Meter) {
-        let answered = meter.u64_counter("kvfleet_http_requests").with_description(REQUESTS_HELP);
+    pub fn attach_meter(&mut self, meter: &otel::Meter) {
+        let total = meter.u64_counter("kvfleet_http_requests").with_description(REQUESTS_HELP);
         let latency = meter
             .f64_histogram("kvfleet_http_request_duration_seconds")
             .with_description(DURATION_HELP);
         self.otlp = Some(OtlpInstruments {
-            answered: answered.build(),
+            total: total.build(),
             latency: latency.with_boundaries(latency_buckets().collect()).build(),
         });
     }
 
     /// Whether a failure with this code is to be logged, and how many were not since the last that was. All of them are counted; but a client
     /// without a token can cause as many as it likes, and a line of the log costs more than a refusal.
-    pub fn is_logged(&self, code: Code) -> Option<u64> {
+    pub fn sample_log(&self, code: Code) -> Option<u64> {
         // The enumeration's order is that of the catalogue.
-        self.samples.get(code as usize).and_then(Sample::due)
+        self.log_samplers.get(code as usize).and_then(LogSampler::sample)
     }
 
     /// The name under which a method is counted: a client cannot make a new time series by inventing one.
@@ -124,7 +124,7 @@ impl Requests {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        registry.register("http_requests", REQUESTS_HELP, self.answered.clone());
+        registry.register("http_requests", REQUESTS_HELP, self.total.clone());
         registry.register("http_request_duration_seconds", DURATION_HELP, self.latency.clone());
     }
 }

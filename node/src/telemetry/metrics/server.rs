@@ -20,9 +20,9 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{member::MemberFigures, ports, requests::Requests};
+use super::{member::MemberMetrics, ports, requests::RequestMetrics};
 use crate::{
-    net::connections::Roster,
+    net::connections::ConnectionLimiter,
     protocol::{
         accept,
         problem::{self, Failure},
@@ -30,20 +30,20 @@ use crate::{
 };
 
 /// Everything that a scrape shows; names begin with `kvfleet_`, but for the process's own, which have names that every dashboard knows.
-pub fn registry(requests: &Requests, ports: Vec<Arc<Roster>>, member: &MemberFigures) -> Registry {
-    let connections = MemberFigures::default();
-    connections.show(move || ports::figures(&ports));
+pub fn registry(requests: &RequestMetrics, ports: Vec<Arc<ConnectionLimiter>>, member: &MemberMetrics) -> Registry {
+    let connections = MemberMetrics::default();
+    connections.set_source(move || ports::metrics(&ports));
     let mut registry = Registry::default();
     registry.register_collector(Box::new(ProcessMetrics));
-    let own = registry.sub_registry_with_prefix("kvfleet");
-    own.register(
+    let prefixed = registry.sub_registry_with_prefix("kvfleet");
+    prefixed.register(
         "build",
         "The version of the program",
         Info::new([("version", env!("CARGO_PKG_VERSION"))]),
     );
-    requests.register(own);
-    own.register_collector(Box::new(connections));
-    own.register_collector(Box::new(member.clone()));
+    requests.register(prefixed);
+    prefixed.register_collector(Box::new(connections));
+    prefixed.register_collector(Box::new(member.clone()));
     registry
 }
 
@@ -60,13 +60,13 @@ pub fn exposition(registry: &Registry) -> Result<String, std::fmt::Error> {
 /// `GET /metrics` and nothing else.
 pub fn router(registry: Arc<Registry>) -> Router {
     Router::new()
-        .route("/metrics", get(metrics))
+        .route("/metrics", get(scrape))
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
         .with_state(registry)
 }
 
-async fn metrics(State(registry): State<Arc<Registry>>, headers: HeaderMap) -> Response {
+async fn scrape(State(registry): State<Arc<Registry>>, headers: HeaderMap) -> Response {
     render(&registry, &headers)
 }
 
@@ -99,12 +99,12 @@ mod tests {
         log,
         raft::{GroupStatus, SnapshotCounters},
         state::Machine,
-        storage::FjallStores,
-        telemetry::metrics::{Figure, Observation, parts},
+        storage::FjallStoreManager,
+        telemetry::metrics::{MetricSample, Observation, components},
     };
 
     /// The figures of a member in this term, whose log has flushed so often.
-    fn member(term: u64, fsyncs: u64) -> MemberFigures {
+    fn member(term: u64, fsyncs: u64) -> MemberMetrics {
         let status = GroupStatus {
             state: MemberState::Member,
             role: Some(Role::Primary),
@@ -122,26 +122,33 @@ mod tests {
             purged_index: Some(9),
             ..SnapshotCounters::default()
         };
-        let log = log::Metrics {
+        let log = log::WalMetrics {
             fsyncs,
-            ..log::Metrics::default()
+            ..log::WalMetrics::default()
         };
         let directory = tempfile::tempdir().expect("a directory");
-        let store = FjallStores::open(directory.path()).expect("a store");
+        let store = FjallStoreManager::open(directory.path()).expect("a store");
         let (_machine, views) = Machine::open(store).expect("a state machine");
-        shown([parts::raft(&status, &snapshots), parts::log(&log), parts::state(&views.latest())].concat())
+        fixed_metrics(
+            [
+                components::raft(&status, &snapshots),
+                components::log(&log),
+                components::state(&views.latest()),
+            ]
+            .concat(),
+        )
     }
 
-    fn shown(figures: Vec<Figure>) -> MemberFigures {
-        let member = MemberFigures::default();
-        member.show(move || figures.clone());
+    fn fixed_metrics(metrics: Vec<MetricSample>) -> MemberMetrics {
+        let member = MemberMetrics::default();
+        member.set_source(move || metrics.clone());
         member
     }
 
     /// covers row 25
     #[test]
-    fn a_scrape_shows_requests_errors_latency_and_the_member() {
-        let requests = Requests::default();
+    fn scrape_includes_request_and_member_metrics() {
+        let requests = RequestMetrics::default();
         let observed = Observation {
             route: "/keys/{key}",
             method: "PUT",
@@ -155,7 +162,7 @@ mod tests {
             code: Some(Code::StorageQuotaExceeded),
             ..observed
         });
-        let text = exposition(&registry(&requests, vec![Roster::new("data", 7)], &member(7, 5))).expect("writing into a string");
+        let text = exposition(&registry(&requests, vec![ConnectionLimiter::new("data", 7)], &member(7, 5))).expect("writing into a string");
         for line in [
             r#"kvfleet_http_requests_total{route="/keys/{key}",method="PUT",status="201",code=""} 1"#,
             r#"kvfleet_http_requests_total{route="/keys/{key}",method="PUT",status="403",code="storage-quota-exceeded"} 1"#,
@@ -183,8 +190,8 @@ mod tests {
 
     /// covers row 25
     #[test]
-    fn a_reader_gets_the_format_that_it_asks_for() {
-        let registry = registry(&Requests::default(), Vec::new(), &member(7, 5));
+    fn format_follows_the_accept_header() {
+        let registry = registry(&RequestMetrics::default(), Vec::new(), &member(7, 5));
         let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.2,*/*;q=0.1";
         for (accept, media_type) in [
             (Some(prometheus), "application/openmetrics-text; version=1.0.0; charset=utf-8"),
@@ -199,9 +206,9 @@ mod tests {
 
     /// Each new series costs the reader memory. Only `state_digest_info` has labels that change, with the applied index.
     #[test]
-    fn the_series_of_a_member_stay_the_same_whatever_its_figures() {
-        let series = |figures: MemberFigures| {
-            let text = exposition(&registry(&Requests::default(), Vec::new(), &figures)).expect("a string");
+    fn series_do_not_depend_on_values() {
+        let series = |metrics: MemberMetrics| {
+            let text = exposition(&registry(&RequestMetrics::default(), Vec::new(), &metrics)).expect("a string");
             let lines = text.lines().filter(|line| !line.starts_with('#'));
             let names: Vec<String> = lines.filter_map(|line| Some(line.rsplit_once(' ')?.0.to_owned())).collect();
             names
@@ -210,8 +217,8 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_not_open_yet_shows_no_raft_figures() {
-        let text = exposition(&registry(&Requests::default(), Vec::new(), &MemberFigures::default())).expect("writing into a string");
+    fn starting_member_has_no_raft_metrics() {
+        let text = exposition(&registry(&RequestMetrics::default(), Vec::new(), &MemberMetrics::default())).expect("writing into a string");
         assert!(!text.contains("raft_term"), "{text}");
     }
 }

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use super::{figure::Figure, member::MemberFigures, ports};
-use crate::net::connections::Roster;
+use super::{member::MemberMetrics, ports, sample::MetricSample};
+use crate::net::connections::ConnectionLimiter;
 
 /// The sources of the `kvfleet_*` metrics, except those of requests.
 pub struct MetricSources {
     /// The connections of each port.
-    pub ports: Vec<Arc<Roster>>,
+    pub ports: Vec<Arc<ConnectionLimiter>>,
     /// The metrics of the member's parts.
-    pub member: MemberFigures,
+    pub member: MemberMetrics,
 }
 
 impl MetricSources {
     /// Reads their current values.
-    pub fn figures(&self) -> Vec<Figure> {
-        [ports::figures(&self.ports), self.member.read()].concat()
+    pub fn read(&self) -> Vec<MetricSample> {
+        [ports::metrics(&self.ports), self.member.read()].concat()
     }
 }

@@ -23,14 +23,14 @@ use opentelemetry_sdk::{
 };
 use tokio::time::MissedTickBehavior;
 
-use crate::telemetry::metrics::{Figure, MetricSources};
+use crate::telemetry::metrics::{MetricSample, MetricSources};
 
 const EXPORT_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The values of one collection, which the callbacks of all instruments share.
 #[derive(Default)]
 struct Snapshot {
-    figures: Vec<Figure>,
+    member_metrics: Vec<MetricSample>,
     process: Vec<ProcessSample>,
 }
 
@@ -85,12 +85,12 @@ impl Instruments {
     /// Registers instruments as their metrics appear: a member has most of them only once it has opened its data directory.
     fn collect(&mut self) -> ResourceMetrics {
         let snapshot = Snapshot {
-            figures: self.sources.figures(),
+            member_metrics: self.sources.read(),
             process: ProcessMetrics::samples(),
         };
-        for figure in &snapshot.figures {
-            if self.registered.insert(figure.name()) {
-                self.register_figure(figure);
+        for metric in &snapshot.member_metrics {
+            if self.registered.insert(metric.name()) {
+                self.register_metric(metric);
             }
         }
         for sample in &snapshot.process {
@@ -106,17 +106,17 @@ impl Instruments {
         metrics
     }
 
-    fn register_figure(&self, figure: &Figure) {
-        let (name, snapshot) = (figure.name(), Arc::clone(&self.snapshot));
+    fn register_metric(&self, metric: &MetricSample) {
+        let (name, snapshot) = (metric.name(), Arc::clone(&self.snapshot));
         let observe = move |observer: &dyn AsyncInstrument<u64>| {
             let snapshot = snapshot.load();
-            let figures = snapshot.figures.iter().filter(|figure| figure.name() == name);
-            for (label, value) in figures.flat_map(Figure::series) {
+            let member_metrics = snapshot.member_metrics.iter().filter(|metric| metric.name() == name);
+            for (label, value) in member_metrics.flat_map(MetricSample::series) {
                 observer.observe(value, label.map(|(key, value)| KeyValue::new(key, value)).as_slice());
             }
         };
-        let (name, help) = (format!("kvfleet_{name}"), figure.help());
-        if figure.is_counter() {
+        let (name, help) = (format!("kvfleet_{name}"), metric.help());
+        if metric.is_counter() {
             let counter = self.meter.u64_observable_counter(name);
             counter.with_description(help).with_callback(observe).build();
         } else {
@@ -185,8 +185,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        net::connections::Roster,
-        telemetry::metrics::{MemberFigures, Observation, Requests, exposition, registry},
+        net::connections::ConnectionLimiter,
+        telemetry::metrics::{MemberMetrics, Observation, RequestMetrics, exposition, registry},
     };
 
     fn kind(metric: &Metric) -> &'static str {
@@ -205,17 +205,21 @@ mod tests {
     }
 
     #[test]
-    fn a_collection_has_every_metric_of_a_scrape() {
-        let (ports, member, mut requests) = (vec![Roster::new("data", 7)], MemberFigures::default(), Requests::default());
+    fn otlp_exports_every_scraped_metric() {
+        let (ports, member, mut requests) = (
+            vec![ConnectionLimiter::new("data", 7)],
+            MemberMetrics::default(),
+            RequestMetrics::default(),
+        );
         let registry = registry(&requests, ports.clone(), &member);
         let sources = MetricSources {
             ports,
             member: member.clone(),
         };
         let mut instruments = Instruments::new(Resource::builder_empty().build(), "test", sources);
-        requests.also_record_in(instruments.meter());
+        requests.attach_meter(instruments.meter());
         instruments.collect();
-        member.show(|| vec![Figure::counters("changes", "Changes", "kind", vec![("put", 5)])]);
+        member.set_source(|| vec![MetricSample::counters("changes", "Changes", "kind", vec![("put", 5)])]);
         for micros in [300, 300, 700] {
             requests.observe(Observation {
                 route: "/keys/{key}",
@@ -235,7 +239,7 @@ mod tests {
             .filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '))
             .collect();
         assert_eq!(scraped, metrics.iter().map(|(name, metric)| (*name, kind(metric))).collect());
-        for (name, wanted, value) in [
+        for (name, expected, value) in [
             ("kvfleet_changes", "kind=put", 5),
             ("kvfleet_http_requests", "code= method=GET route=/keys/{key} status=200", 3),
         ] {
@@ -243,7 +247,7 @@ mod tests {
                 panic!("{name} is no sum");
             };
             let points: Vec<_> = sum.data_points().map(|point| (labels(point.attributes()), point.value())).collect();
-            assert_eq!(points, [(wanted.to_owned(), value)]);
+            assert_eq!(points, [(expected.to_owned(), value)]);
         }
         let AggregatedMetrics::F64(MetricData::Histogram(latency)) = metrics["kvfleet_http_request_duration_seconds"].data() else {
             panic!("the latency is no histogram");

@@ -21,11 +21,11 @@ const CAPACITY: usize = 4_096;
 const BATCH_SIZE: usize = 512;
 const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// No tenant has a longer name; a path may.
-const LONGEST_TENANT: usize = 63;
+const MAX_TENANT_LEN: usize = 63;
 
 /// The span ids of a request whose caller samples its trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Caller {
+pub struct SpanIds {
     /// Its own span.
     pub parent: u64,
     /// The span of the request that it sent.
@@ -34,11 +34,11 @@ pub struct Caller {
 
 /// One request.
 #[derive(Clone, Debug)]
-pub struct Span {
+pub struct RequestSpan {
     /// Thirty-two hexadecimal digits.
     pub trace: String,
     /// The ids of this span and of its parent.
-    pub caller: Caller,
+    pub ids: SpanIds,
     /// GET, PUT, …
     pub method: &'static str,
     /// The path as a template.
@@ -55,31 +55,31 @@ pub struct Span {
 
 /// The sending side of the span queue. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Spans {
-    queue: mpsc::Sender<(SystemTime, Span)>,
+pub struct SpanSender {
+    queue: mpsc::Sender<(SystemTime, RequestSpan)>,
     dropped: Arc<AtomicUsize>,
 }
 
 /// The receiving side of the span queue.
 pub(super) struct SpanQueue {
-    queue: mpsc::Receiver<(SystemTime, Span)>,
+    queue: mpsc::Receiver<(SystemTime, RequestSpan)>,
     dropped: Arc<AtomicUsize>,
 }
 
-pub(super) fn queue() -> (Spans, SpanQueue) {
+pub(super) fn queue() -> (SpanSender, SpanQueue) {
     let (sender, queue) = mpsc::channel(CAPACITY);
     let dropped = Arc::<AtomicUsize>::default();
-    let spans = Spans {
+    let spans = SpanSender {
         queue: sender,
         dropped: Arc::clone(&dropped),
     };
     (spans, SpanQueue { queue, dropped })
 }
 
-impl Spans {
+impl SpanSender {
     /// Queues a span that ends now, or drops it if the queue is full. Never waits.
-    pub fn add(&self, mut span: Span) {
-        if span.tenant.len() > LONGEST_TENANT {
+    pub fn add(&self, mut span: RequestSpan) {
+        if span.tenant.len() > MAX_TENANT_LEN {
             span.tenant = String::new();
         }
         if self.queue.try_send((SystemTime::now(), span)).is_err() {
@@ -114,7 +114,7 @@ impl SpanQueue {
     }
 }
 
-fn to_span_data((end, span): &(SystemTime, Span), scope: &'static str) -> SpanData {
+fn to_span_data((end, span): &(SystemTime, RequestSpan), scope: &'static str) -> SpanData {
     let mut attributes = vec![
         KeyValue::new("http.request.method", span.method),
         KeyValue::new("http.route", span.route),
@@ -126,8 +126,8 @@ fn to_span_data((end, span): &(SystemTime, Span), scope: &'static str) -> SpanDa
     attributes.extend(span.code.map(|code| KeyValue::new("error.type", code)));
     let trace = TraceId::from_hex(&span.trace).unwrap_or(TraceId::INVALID);
     SpanData {
-        span_context: SpanContext::new(trace, span.caller.span.into(), TraceFlags::SAMPLED, false, TraceState::NONE),
-        parent_span_id: span.caller.parent.into(),
+        span_context: SpanContext::new(trace, span.ids.span.into(), TraceFlags::SAMPLED, false, TraceState::NONE),
+        parent_span_id: span.ids.parent.into(),
         parent_span_is_remote: true,
         span_kind: SpanKind::Server,
         name: format!("{} {}", span.method, span.route).into(),
@@ -147,10 +147,10 @@ fn to_span_data((end, span): &(SystemTime, Span), scope: &'static str) -> SpanDa
 mod tests {
     use super::*;
 
-    fn span(tenant: &str) -> Span {
-        Span {
+    fn span(tenant: &str) -> RequestSpan {
+        RequestSpan {
             trace: "4bf92f3577b34da6a3ce929d0e0e4736".to_owned(),
-            caller: Caller { parent: 1, span: 2 },
+            ids: SpanIds { parent: 1, span: 2 },
             method: "GET",
             route: "/keys/{key}",
             tenant: tenant.to_owned(),
@@ -164,7 +164,7 @@ mod tests {
     fn a_full_queue_drops_and_counts_spans() {
         let (spans, mut receiver) = queue();
         for _ in 0..CAPACITY + 7 {
-            spans.add(span(&"t".repeat(LONGEST_TENANT + 1)));
+            spans.add(span(&"t".repeat(MAX_TENANT_LEN + 1)));
         }
         assert_eq!((receiver.queue.len(), receiver.dropped.load(Ordering::Relaxed)), (CAPACITY, 7));
         let (_, first) = receiver.queue.try_recv().expect("a span");
@@ -173,10 +173,10 @@ mod tests {
 
     #[test]
     fn only_a_5xx_response_is_an_error() {
-        for (status, wanted) in [(200, Status::Unset), (404, Status::Unset), (503, Status::error(""))] {
+        for (status, expected) in [(200, Status::Unset), (404, Status::Unset), (503, Status::error(""))] {
             assert_eq!(
-                to_span_data(&(SystemTime::now(), Span { status, ..span("acme") }), "test").status,
-                wanted
+                to_span_data(&(SystemTime::now(), RequestSpan { status, ..span("acme") }), "test").status,
+                expected
             );
         }
     }

@@ -14,7 +14,7 @@ use kvfleet_units::encoding;
 use opentelemetry_http::{HttpClient, HttpError};
 use reqwest::{Certificate, Client, redirect};
 
-use crate::config::Otlp;
+use crate::config::OtlpConfig;
 
 /// Limit for one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ impl FileError {
 
 #[derive(Debug)]
 pub(super) struct Transport {
-    config: Otlp,
+    config: OtlpConfig,
     /// The client, and the text of the CA file that it was built with.
     client: Mutex<Option<(Option<String>, Client)>>,
     /// The cause of the last attempt's failure. Only a change is logged.
@@ -71,7 +71,7 @@ impl HttpClient for Transport {
 }
 
 impl Transport {
-    pub(super) fn new(config: Otlp) -> Self {
+    pub(super) fn new(config: OtlpConfig) -> Self {
         Transport {
             config,
             client: Mutex::default(),
@@ -85,24 +85,24 @@ impl Transport {
             let headers = headers.map_err(|problem| FileError::new(HEADERS_FILE, path, problem))?;
             request.headers_mut().extend(headers);
         }
-        let authorities = match &self.config.ca_file {
+        let ca_pem = match &self.config.ca_file {
             Some(path) => Some(read(CA_FILE, path).await?),
             None => None,
         };
-        let client = self.client(authorities)?;
+        let client = self.client(ca_pem)?;
         client.send_bytes(request).await
     }
 
-    fn client(&self, authorities: Option<String>) -> Result<Client, HttpError> {
+    fn client(&self, ca_pem: Option<String>) -> Result<Client, HttpError> {
         let mut cached = self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, client)) = cached.as_ref().filter(|(built_with, _)| *built_with == authorities) {
+        if let Some((_, client)) = cached.as_ref().filter(|(built_with, _)| *built_with == ca_pem) {
             return Ok(client.clone());
         }
         // reqwest uses the process's default provider. An error means that it is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
         // A redirect or a proxy would send the headers, which hold credentials, to another host.
         let builder = Client::builder().timeout(TIMEOUT).redirect(redirect::Policy::none()).no_proxy();
-        let builder = match authorities.as_ref().zip(self.config.ca_file.as_ref()) {
+        let builder = match ca_pem.as_ref().zip(self.config.ca_file.as_ref()) {
             Some((pem, path)) => {
                 let certificates = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|found| !found.is_empty());
                 let problem = "holds no PEM certificate: put the collector's CA there";
@@ -113,7 +113,7 @@ impl Transport {
             None => builder.tls_certs_only([]),
         };
         let client = builder.build()?;
-        *cached = Some((authorities, client.clone()));
+        *cached = Some((ca_pem, client.clone()));
         Ok(client)
     }
 }

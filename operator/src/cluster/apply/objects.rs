@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Applies what pods need, and what guards them. The StatefulSet follows as a step of the plan, and then [`publish`].
+/// Applies what pods need, and what guards them. The StatefulSet follows as a step of the plan, and then [`apply_services`].
 ///
 /// # Errors
 /// The first refusal; what comes after it is left for the next time.
@@ -60,20 +60,20 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
 ///
 /// # Errors
 /// The first refusal.
-pub async fn publish(context: &Context, objects: &Objects) -> Result<(), Error> {
-    let guarded = match &objects.network_policy {
+pub async fn apply_services(context: &Context, objects: &Objects) -> Result<(), Error> {
+    let policy_result = match &objects.network_policy {
         Some(policy) => apply_object(context, policy.clone()).await,
         None => Ok(()),
     };
     apply_object(context, objects.client_service.clone()).await?;
-    apply_object(context, objects.primary_service.clone()).await.and(guarded)
+    apply_object(context, objects.primary_service.clone()).await.and(policy_result)
 }
 
 /// The objects that are not as wanted, each as `Kind name`. Nothing is written.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]; [`Error::NotOwned`].
-pub async fn differing(context: &Context, objects: &Objects) -> Result<Vec<String>, Error> {
+pub async fn drifted(context: &Context, objects: &Objects) -> Result<Vec<String>, Error> {
     let Objects {
         service_account,
         config_map,
@@ -85,36 +85,36 @@ pub async fn differing(context: &Context, objects: &Objects) -> Result<Vec<Strin
         stateful_set,
         spec_hash: _,
     } = objects;
-    let mut differing = Vec::new();
+    let mut drifted = Vec::new();
     if let Some(service_account) = service_account {
-        differing.extend(difference(context, service_account).await?);
+        drifted.extend(difference(context, service_account).await?);
     }
-    differing.extend(difference(context, config_map).await?);
+    drifted.extend(difference(context, config_map).await?);
     if let Some(network_policy) = network_policy {
-        differing.extend(difference(context, network_policy).await?);
+        drifted.extend(difference(context, network_policy).await?);
     }
-    differing.extend(difference(context, disruption_budget).await?);
-    differing.extend(difference(context, peers_service).await?);
-    differing.extend(difference(context, stateful_set).await?);
-    differing.extend(difference(context, client_service).await?);
-    differing.extend(difference(context, primary_service).await?);
-    Ok(differing)
+    drifted.extend(difference(context, disruption_budget).await?);
+    drifted.extend(difference(context, peers_service).await?);
+    drifted.extend(difference(context, stateful_set).await?);
+    drifted.extend(difference(context, client_service).await?);
+    drifted.extend(difference(context, primary_service).await?);
+    Ok(drifted)
 }
 
 /// Files of earlier specs go when the last pod that was made from them has gone.
 pub(super) async fn prune(context: &Context, validated: &Validated, observed: &Observed, current: &str) -> Result<(), Error> {
-    let pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+    let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let used: Vec<&String> = pods.flat_map(|pod| &pod.config_maps).collect();
     let api: Api<ConfigMap> = Api::namespaced(context.client.clone(), &validated.namespace);
     for old in context.caches.config_maps(&observed.key()) {
         let name = old.metadata.name.clone().unwrap_or_default();
-        let ours = match controller(&old.metadata) {
+        let is_ours = match controller(&old.metadata) {
             Some(owner) => owner.uid == validated.owner.uid,
             // The cache holds only objects with the cluster's labels. A copy under another name is not the operator's.
             None => validated.names.is_config_map(&name),
         };
         let shard = old.labels().get(LABEL_SHARD).map_or(Ok(0), |shard| shard.parse());
-        if shard != Ok(observed.shard) || name == current || used.contains(&&name) || !ours {
+        if shard != Ok(observed.shard) || name == current || used.contains(&&name) || !is_ours {
             continue;
         }
         match api.delete(&name, &DeleteParams::default()).await {

@@ -16,19 +16,19 @@ use kube::{Api, Resource, ResourceExt, runtime::events::EventType};
 use kvfleet_api::token::JwkSet;
 use kvfleet_crds::{
     cluster::WhenDeleted,
-    names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_CLUSTERS, labelled},
+    names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER, NAMESPACE_BINDING_CLUSTERS, with_label},
 };
 use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 
 use crate::{
     cluster::{
         execute::{
-            edits, fence,
-            trust::{Known, follow, loaded},
+            manual_edits, fence,
+            trust::{TrustState, track_rotation, loaded_by_pods},
         },
         objects::inherited,
         observe::{Claim, Observed, claims},
-        plan::trust::{self, Act, Evidence, Leaf},
+        plan::trust::{self, Action, TrustInput, Leaf},
         validate::Validated,
     },
     error::{Error, chain},
@@ -45,11 +45,11 @@ const REMEDY: &str = "restore it from a backup; or, to have a new one made and k
                       refused from then on, and every Tenant gets a new one";
 
 /// An authority outlives everything but a rotation.
-const AUTHORITY_LIFE: Duration = Duration::from_secs(86_400 * 3_650);
+const CA_VALIDITY: Duration = Duration::from_secs(86_400 * 3_650);
 /// What the authority signs lives this long and is renewed after a third: an operator that is down for weeks kills no fleet.
-const LEAF_LIFE: Duration = Duration::from_secs(86_400 * 90);
+const LEAF_VALIDITY: Duration = Duration::from_secs(86_400 * 90);
 /// Without pods nothing is waited for: the rest of one rotation and the whole of the next fit into so many steps.
-const MOST_STEPS: usize = 8;
+const MAX_ROTATION_STEPS: usize = 8;
 
 /// Whether a Secret that is missing may be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub enum Origin {
 }
 
 /// What all of them have in common.
-struct Keeper<'a> {
+struct SecretManager<'a> {
     context: &'a Context,
     validated: &'a Validated,
     observed: &'a Observed,
@@ -72,13 +72,13 @@ struct Keeper<'a> {
 ///
 /// # Errors
 /// [`Error::SecretLost`]; [`Error::NotOwned`]; [`Error::Kubernetes`].
-pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed, origin: Origin, known: &mut Known) -> Result<(), Error> {
+pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed, origin: Origin, trust_state: &mut TrustState) -> Result<(), Error> {
     // With named namespaces the chart has made the bindings.
     if context.config.watch_namespaces.is_empty() {
-        bind(context, validated).await?;
+        apply_role_binding(context, validated).await?;
     }
     context.secrets.watch(&validated.namespace);
-    let keeper = Keeper {
+    let manager = SecretManager {
         context,
         validated,
         observed,
@@ -86,28 +86,28 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
     };
     // What is to live as long as the data is bound to it first, both of them: whatever is wrong with one, the next step may be to delete
     // the KvCluster.
-    let authority = keeper.bound(&validated.names.authority_secret(), &["tls.crt", "tls.key"]).await;
-    let signing_key = keeper.bound(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"]).await;
+    let authority = manager.read_and_own(&validated.names.authority_secret(), &["tls.crt", "tls.key"]).await;
+    let signing_key = manager.read_and_own(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"]).await;
     // Before an authority that is spoilt can stop the rest.
-    Box::pin(keeper.fences()).await?;
-    let authority = keeper.authority(authority?).await?;
-    Box::pin(keeper.certificates(authority, known)).await?;
+    Box::pin(manager.repair_fences()).await?;
+    let authority = manager.ensure_authority(authority?).await?;
+    Box::pin(manager.ensure_certificates(authority, trust_state)).await?;
     // Last: a key that is lost ends no certificate.
-    keeper.signing_key(signing_key?).await
+    manager.ensure_signing_key(signing_key?).await
 }
 
 /// What the Secrets take from the claims, for a comparison: their owners, and the fences.
-pub type FromVolumes = (Vec<String>, fence::Files);
+pub type ClaimInputs = (Vec<String>, fence::FenceFiles);
 
-pub fn volumes(validated: &Validated, observed: &Observed) -> FromVolumes {
+pub fn claim_inputs(validated: &Validated, observed: &Observed) -> ClaimInputs {
     let claims = observed.all_claims();
-    let owners = with_the_data(validated, &claims).into_iter().map(|owner| owner.uid);
+    let owners = claim_owners(validated, &claims).into_iter().map(|owner| owner.uid);
     (owners.collect(), fence::files(validated, &claims))
 }
 
-impl Keeper<'_> {
+impl SecretManager<'_> {
     /// Puts back a fence that was removed from the members' Secret, or spoilt.
-    async fn fences(&self) -> Result<(), Error> {
+    async fn repair_fences(&self) -> Result<(), Error> {
         let claims = self.observed.all_claims();
         let recorded = fence::files(self.validated, &claims);
         if recorded.is_empty() {
@@ -122,11 +122,11 @@ impl Keeper<'_> {
     }
 
     /// A Secret as it is stored, good or not, once its owners are written down.
-    async fn bound(&self, name: &str, keys: &[&str]) -> Result<Option<Stored>, Error> {
+    async fn read_and_own(&self, name: &str, keys: &[&str]) -> Result<Option<StoredSecret>, Error> {
         let Some(stored) = read(self.context, self.validated, name).await? else {
             return Ok(None);
         };
-        let owners = self.owners_of_the_data();
+        let owners = self.data_owners();
         if stored.owners != owners {
             let mut data = stored.data.clone();
             data.retain(|key, _| keys.contains(&key.as_str()));
@@ -135,7 +135,7 @@ impl Keeper<'_> {
         Ok(Some(stored))
     }
 
-    async fn authority(&self, stored: Option<Stored>) -> Result<Authority, Error> {
+    async fn ensure_authority(&self, stored: Option<StoredSecret>) -> Result<Authority, Error> {
         let name = self.validated.names.authority_secret();
         let Some(stored) = stored else {
             // Told first: twice is better than never.
@@ -151,15 +151,15 @@ impl Keeper<'_> {
                     )
                     .await;
             } else {
-                self.tell_made_anew(&name, "the members start with it").await;
+                self.report_regenerated(&name, "the members start with it").await;
             }
             return self.new_authority().await;
         };
-        let authority = Authority::load(stored.pair()).map_err(|error| self.spoilt_authority(&chain(&error)))?;
+        let authority = Authority::load(stored.pair()).map_err(|error| self.invalid_authority(&chain(&error)))?;
         let hosts = self.member_hosts();
         authority.test_handshakes(&self.validated.cluster_id, &hosts).map_err(|error| {
             let names = format!("{} and the URIs kvfleet://{}/…", hosts.join(", "), self.validated.cluster_id);
-            self.spoilt_authority(&format!("{}; any name constraints must allow {names}", chain(&error)))
+            self.invalid_authority(&format!("{}; any name constraints must allow {names}", chain(&error)))
         })?;
         Ok(authority)
     }
@@ -169,14 +169,14 @@ impl Keeper<'_> {
     }
 
     /// Refuses to start a rotation to a certificate that is no valid CA. One that members already trust stays, and is replaced by age.
-    fn check_new_authority(&self, evidence: &Evidence) -> Result<(), Error> {
-        let (authority, trusted) = (&evidence.authority, Certificate::all_in(&evidence.peer.bundle).collect::<Vec<_>>());
+    fn check_new_authority(&self, input: &TrustInput) -> Result<(), Error> {
+        let (authority, trusted) = (&input.authority, Certificate::all_in(&input.peer.bundle).collect::<Vec<_>>());
         if trusted.is_empty() || trusted.contains(authority) {
             Ok(())
         } else if !authority.may_sign() {
-            Err(self.spoilt_authority("the certificate is no CA: it needs CA:TRUE and the key usage keyCertSign"))
-        } else if authority.expires <= evidence.now {
-            Err(self.spoilt_authority("the certificate has expired"))
+            Err(self.invalid_authority("the certificate is no CA: it needs CA:TRUE and the key usage keyCertSign"))
+        } else if authority.expires <= input.now {
+            Err(self.invalid_authority("the certificate has expired"))
         } else {
             Ok(())
         }
@@ -185,40 +185,40 @@ impl Keeper<'_> {
     async fn report_repair(&self, name: &str) {
         if self.origin == Origin::Running {
             let note = format!("Secret {name} was deleted or edited, and has been written again");
-            edits::report_reverted(self.context, self.observed, note).await;
+            manual_edits::report_reverted(self.context, self.observed, note).await;
         }
     }
 
     async fn new_authority(&self) -> Result<Authority, Error> {
-        let authority = Authority::create(&self.validated.cluster_id, Some(AUTHORITY_LIFE))?;
+        let authority = Authority::create(&self.validated.cluster_id, Some(CA_VALIDITY))?;
         let Pair { certificate, key } = authority.pair().clone();
         let content = [("tls.crt", certificate), ("tls.key", key)];
-        self.write(self.validated.names.authority_secret(), content, self.owners_of_the_data())
+        self.write(self.validated.names.authority_secret(), content, self.data_owners())
             .await?;
         Ok(authority)
     }
 
-    fn spoilt_authority(&self, why: &str) -> Error {
+    fn invalid_authority(&self, cause: &str) -> Error {
         Error::SecretLost {
             name: self.validated.names.authority_secret(),
-            problem: format!("holds no usable tls.crt and tls.key ({why})"),
+            problem: format!("holds no usable tls.crt and tls.key ({cause})"),
             remedy: "correct it, put the previous one back, or delete it: the members are then moved to a new authority without a restart",
         }
     }
 
     /// Carries out the steps of [`trust::next`] until one has to wait for the members.
-    async fn certificates(&self, mut authority: Authority, known: &mut Known) -> Result<(), Error> {
+    async fn ensure_certificates(&self, mut authority: Authority, trust_state: &mut TrustState) -> Result<(), Error> {
         let names = &self.validated.names;
         let certificate_of = |authority: &Authority| {
             Certificate::all_in(&authority.pair().certificate)
                 .next()
-                .ok_or_else(|| self.spoilt_authority("no certificate"))
+                .ok_or_else(|| self.invalid_authority("no certificate"))
         };
-        let mut evidence = Evidence {
+        let mut input = TrustInput {
             authority: certificate_of(&authority)?,
-            peer: self.leaf(&names.peer_tls_secret(), Role::Member).await?,
-            operator: self.leaf(&names.operator_tls_secret(), Role::Operator).await?,
-            pods: loaded(self.observed),
+            peer: self.read_leaf(&names.peer_tls_secret(), Role::Member).await?,
+            operator: self.read_leaf(&names.operator_tls_secret(), Role::Operator).await?,
+            pods: loaded_by_pods(self.observed),
             requested: self
                 .observed
                 .cluster
@@ -229,24 +229,24 @@ impl Keeper<'_> {
                 .map(|at| at.0.as_second()),
             now: self.observed.now.as_second(),
         };
-        self.check_new_authority(&evidence)?;
-        for _ in 0..MOST_STEPS {
-            match trust::next(&evidence) {
-                Act::Replace => {
+        self.check_new_authority(&input)?;
+        for _ in 0..MAX_ROTATION_STEPS {
+            match trust::next(&input) {
+                Action::Replace => {
                     authority = self.new_authority().await?;
-                    evidence.authority = certificate_of(&authority)?;
+                    input.authority = certificate_of(&authority)?;
                 }
-                Act::Write { bundle, reissue } => {
+                Action::Write { bundle, reissue } => {
                     let leaves = [
-                        (&mut evidence.peer, names.peer_tls_secret(), self.member_hosts()),
-                        (&mut evidence.operator, names.operator_tls_secret(), Vec::new()),
+                        (&mut input.peer, names.peer_tls_secret(), self.member_hosts()),
+                        (&mut input.operator, names.operator_tls_secret(), Vec::new()),
                     ];
                     for ((leaf, name, hosts), reissue) in leaves.into_iter().zip(reissue) {
                         let is_damaged = !Certificate::all_in(&leaf.bundle).any(|trusted| leaf.is_signed_by(&trusted));
                         if reissue {
-                            leaf.pair = authority.issue(&leaf.identity, &hosts, Some(LEAF_LIFE))?;
-                            if !leaf.is_signed_by(&evidence.authority) {
-                                return Err(self.spoilt_authority("what it signs cannot be verified"));
+                            leaf.pair = authority.issue(&leaf.identity, &hosts, Some(LEAF_VALIDITY))?;
+                            if !leaf.is_signed_by(&input.authority) {
+                                return Err(self.invalid_authority("what it signs cannot be verified"));
                             }
                         }
                         if reissue || leaf.bundle != bundle {
@@ -258,37 +258,37 @@ impl Keeper<'_> {
                         }
                     }
                 }
-                act @ (Act::Settled | Act::Wait(_)) => {
-                    follow(self.context, self.observed, &evidence, &act, known).await;
+                action @ (Action::Settled | Action::Wait(_)) => {
+                    track_rotation(self.context, self.observed, &input, &action, trust_state).await;
                     return Ok(());
                 }
             }
         }
-        Err(Error::Waits("the certificates are being rotated".to_owned()))
+        Err(Error::Pending("the certificates are being rotated".to_owned()))
     }
 
-    async fn signing_key(&self, stored: Option<Stored>) -> Result<(), Error> {
+    async fn ensure_signing_key(&self, stored: Option<StoredSecret>) -> Result<(), Error> {
         let name = self.validated.names.jwt_secret();
         let Some(stored) = stored else {
-            self.may_make(&name)?;
+            self.check_may_create(&name)?;
             let key = Signer::generate()?;
             let keys = Signer::from_pem(&key)?.published();
             self.write_signing_key(key, &keys).await?;
             let effect = "tokens issued before are refused, and every Tenant gets a new one";
-            self.tell_made_anew(&name, effect).await;
+            self.report_regenerated(&name, effect).await;
             return Ok(());
         };
         let Some(key) = stored.text("signing-key.pem") else {
-            return Err(lost(&name, "lacks signing-key.pem".to_owned()));
+            return Err(secret_lost(&name, "lacks signing-key.pem".to_owned()));
         };
         let own = Signer::from_pem(&key)
-            .map_err(|error| lost(&name, format!("cannot be used ({})", chain(&error))))?
+            .map_err(|error| secret_lost(&name, format!("cannot be used ({})", chain(&error))))?
             .published();
         let published = stored.text("jwks.json").and_then(|text| serde_json::from_str::<JwkSet>(&text).ok());
         match published {
             // There may be more keys in the set: of a rotation.
             Some(published) if own.keys.iter().all(|key| published.keys.contains(key)) => Ok(()),
-            Some(published) if !published.keys.is_empty() => Err(lost(
+            Some(published) if !published.keys.is_empty() => Err(secret_lost(
                 &name,
                 "holds a signing-key.pem that none of the keys in its jwks.json belongs to, so one of the two is not this cluster's"
                     .to_owned(),
@@ -306,10 +306,10 @@ impl Keeper<'_> {
         let keys = serde_json::to_string(keys).expect("a struct of texts is always JSON");
         let content = [("signing-key.pem", key), ("jwks.json", keys)];
         let name = self.validated.names.jwt_secret();
-        self.write(name, content, self.owners_of_the_data()).await
+        self.write(name, content, self.data_owners()).await
     }
 
-    async fn leaf(&self, name: &str, role: Role) -> Result<Leaf, Error> {
+    async fn read_leaf(&self, name: &str, role: Role) -> Result<Leaf, Error> {
         let stored = read(self.context, self.validated, name).await?.unwrap_or_default();
         Ok(Leaf {
             identity: role.identity(&self.validated.cluster_id),
@@ -327,19 +327,19 @@ impl Keeper<'_> {
             data.extend(fence::uncached_files(self.context, self.validated, &self.observed.all_claims()).await?);
         }
         self.write_data(name, data, vec![self.validated.owner.clone()]).await?;
-        self.context.admins.forget(&self.observed.key());
+        self.context.admins.invalidate(&self.observed.key());
         Ok(())
     }
 
-    fn may_make(&self, name: &str) -> Result<(), Error> {
+    fn check_may_create(&self, name: &str) -> Result<(), Error> {
         match self.origin {
             Origin::New => Ok(()),
-            Origin::Running => Err(lost(name, "is lost while members run with it".to_owned())),
+            Origin::Running => Err(secret_lost(name, "is lost while members run with it".to_owned())),
         }
     }
 
     /// A new one beside old data is what was asked for, and nothing to be silent about.
-    async fn tell_made_anew(&self, name: &str, effect: &str) {
+    async fn report_regenerated(&self, name: &str, effect: &str) {
         if !self.observed.all_claims().iter().any(claims::is_formed) {
             return;
         }
@@ -350,9 +350,9 @@ impl Keeper<'_> {
             .await;
     }
 
-    fn owners_of_the_data(&self) -> Vec<OwnerReference> {
+    fn data_owners(&self) -> Vec<OwnerReference> {
         let mut owners = vec![self.validated.owner.clone()];
-        owners.extend(with_the_data(self.validated, &self.observed.all_claims()));
+        owners.extend(claim_owners(self.validated, &self.observed.all_claims()));
         owners
     }
 
@@ -361,7 +361,7 @@ impl Keeper<'_> {
     }
 
     async fn write_data(&self, name: String, data: BTreeMap<String, ByteString>, owners: Vec<OwnerReference>) -> Result<(), Error> {
-        let labels = labelled(self.validated.names.labels(), LABEL_CLUSTER_ID, &self.validated.cluster_id);
+        let labels = with_label(self.validated.names.labels(), LABEL_CLUSTER_ID, &self.validated.cluster_id);
         let mut secret = Secret {
             metadata: ObjectMeta {
                 name: Some(name),
@@ -374,7 +374,7 @@ impl Keeper<'_> {
             type_: Some("Opaque".to_owned()),
             ..Secret::default()
         };
-        inherited::stamp(&mut secret.metadata, &self.validated.spec.inherited_metadata);
+        inherited::apply_to(&mut secret.metadata, &self.validated.spec.inherited_metadata);
         apply(self.context, secret).await
     }
 }
@@ -383,7 +383,7 @@ fn bytes<const N: usize>(content: [(&str, String); N]) -> BTreeMap<String, ByteS
     content.map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes()))).into()
 }
 
-fn lost(name: &str, problem: String) -> Error {
+fn secret_lost(name: &str, problem: String) -> Error {
     Error::SecretLost {
         name: name.to_owned(),
         problem,
@@ -393,7 +393,7 @@ fn lost(name: &str, problem: String) -> Error {
 
 /// The claims of this cluster's data as further owners: the garbage collector removes an object when the last of its owners is gone. None
 /// where the data goes with the KvCluster.
-fn with_the_data(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference> {
+fn claim_owners(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference> {
     if validated.when_deleted == WhenDeleted::Delete {
         return Vec::new();
     }
@@ -415,12 +415,12 @@ fn with_the_data(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference>
 
 /// A Secret that may be used.
 #[derive(Default)]
-struct Stored {
+struct StoredSecret {
     data: BTreeMap<String, ByteString>,
     owners: Vec<OwnerReference>,
 }
 
-impl Stored {
+impl StoredSecret {
     fn pair(&self) -> Pair {
         let [certificate, key] = ["tls.crt", "tls.key"].map(|key| self.text(key).unwrap_or_default());
         Pair { certificate, key }
@@ -434,37 +434,37 @@ impl Stored {
 }
 
 /// None where there is none.
-async fn read(context: &Context, validated: &Validated, name: &str) -> Result<Option<Stored>, Error> {
+async fn read(context: &Context, validated: &Validated, name: &str) -> Result<Option<StoredSecret>, Error> {
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &validated.namespace);
     let secret = api
         .get_opt(name)
         .await
         .map_err(Error::kubernetes(format!("read Secret {}/{name}", validated.namespace)))?;
     let Some(secret) = secret else { return Ok(None) };
-    may_use(&secret, validated)?;
+    check_usable(&secret, validated)?;
     if controller(&secret.metadata).is_none() {
         Box::pin(adopt::<Secret>(context, &secret.metadata, &validated.owner)).await?;
     }
-    Ok(Some(Stored {
+    Ok(Some(StoredSecret {
         owners: secret.metadata.owner_references.unwrap_or_default(),
         data: secret.data.unwrap_or_default(),
     }))
 }
 
 /// It is this KvCluster's, or one that an earlier KvCluster left with the data that this one has.
-fn may_use(secret: &Secret, validated: &Validated) -> Result<(), Error> {
+fn check_usable(secret: &Secret, validated: &Validated) -> Result<(), Error> {
     let owner = secret.owner_references().iter().find(|owner| owner.controller == Some(true));
     if owner.is_some_and(|owner| owner.uid == validated.owner.uid) {
         return Ok(());
     }
     let name = secret.name_any();
     let kind = || "Secret".to_owned();
-    let is_namesake = owner.is_some_and(|owner| owner.kind == validated.owner.kind && owner.name == validated.owner.name);
-    if secret.labels().get(LABEL_MANAGED_BY).map(String::as_str) != Some(MANAGER) || (owner.is_some() && !is_namesake) {
+    let owner_has_our_name = owner.is_some_and(|owner| owner.kind == validated.owner.kind && owner.name == validated.owner.name);
+    if secret.labels().get(LABEL_MANAGED_BY).map(String::as_str) != Some(MANAGER) || (owner.is_some() && !owner_has_our_name) {
         return Err(Error::NotOwned { kind: kind(), name });
     }
     // Another owner, a volume claim, keeps it from going with the KvCluster that it was made for.
-    if is_namesake && secret.owner_references().len() == 1 {
+    if owner_has_our_name && secret.owner_references().len() == 1 {
         return Err(Error::BeingCollected {
             kind: kind(),
             name,
@@ -486,7 +486,7 @@ fn may_use(secret: &Secret, validated: &Validated) -> Result<(), Error> {
 }
 
 /// The operator's own rights on Secrets in this namespace. They go with the last KvCluster.
-async fn bind(context: &Context, validated: &Validated) -> Result<(), Error> {
+async fn apply_role_binding(context: &Context, validated: &Validated) -> Result<(), Error> {
     let owners = binding_owners(context, validated);
     let binding = role_binding(NAMESPACE_BINDING_CLUSTERS, &validated.namespace, Some(owners), &context.config);
     apply_binding(context, binding).await

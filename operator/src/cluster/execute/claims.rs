@@ -28,12 +28,12 @@ use crate::{
 /// # Errors
 /// [`Error::Kubernetes`]
 pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
-    Box::pin(super::fence::pass_on(context, validated, claims)).await?;
-    let goes = validated.when_deleted == WhenDeleted::Delete;
-    let owner = Some(&validated.owner).filter(|_| goes);
-    for claim in claims.iter().filter(|claim| is_own(&validated.names, &validated.cluster_id, claim)) {
-        let stays = claim.metadata.deletion_timestamp.is_none();
-        if stays && (!claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != goes) {
+    Box::pin(super::fence::propagate(context, validated, claims)).await?;
+    let should_own = validated.when_deleted == WhenDeleted::Delete;
+    let owner = Some(&validated.owner).filter(|_| should_own);
+    for claim in claims.iter().filter(|claim| belongs_to_cluster(&validated.names, &validated.cluster_id, claim)) {
+        let is_live = claim.metadata.deletion_timestamp.is_none();
+        if is_live && (!claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != should_own) {
             mark(context, &validated.namespace, claim, true, owner).await?;
         }
     }
@@ -46,7 +46,7 @@ pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Cla
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn let_go(context: &Context, observed: &Observed) -> Result<(), Error> {
+pub async fn release_retained(context: &Context, observed: &Observed) -> Result<(), Error> {
     let cluster = observed.cluster.as_ref();
     let (Some(namespace), Some(uid)) = (cluster.namespace(), cluster.uid()) else {
         return Ok(());
@@ -55,20 +55,20 @@ pub async fn let_go(context: &Context, observed: &Observed) -> Result<(), Error>
         return Ok(());
     }
     // Status comes first: what the claims say together may be what is wrong.
-    let told = || claims::cluster_id(observed).ok();
-    let Some(id) = observed.status.cluster_id.clone().or_else(told) else {
+    let from_claims = || claims::cluster_id(observed).ok();
+    let Some(id) = observed.status.cluster_id.clone().or_else(from_claims) else {
         return Ok(());
     };
     let names = observed.names();
     for claim in &observed.claims {
-        if is_own(&names, &id, claim) && is_owned(&uid, claim) {
+        if belongs_to_cluster(&names, &id, claim) && is_owned(&uid, claim) {
             mark(context, &namespace, claim, claims::is_formed(claim), None).await?;
         }
     }
     Ok(())
 }
 
-fn is_own(names: &ClusterNames, cluster_id: &str, claim: &Claim) -> bool {
+fn belongs_to_cluster(names: &ClusterNames, cluster_id: &str, claim: &Claim) -> bool {
     claims::cluster_of(claim) == Some(cluster_id) && claims::ordinal(names, &claim.name_any()).is_some()
 }
 

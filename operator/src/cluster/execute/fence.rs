@@ -24,7 +24,7 @@ use crate::{
         observe::{
             Claim,
             claims::{cluster_of, shard_of},
-            claims_to_come,
+            live_claims,
         },
         validate::Validated,
     },
@@ -35,22 +35,22 @@ use crate::{
 const ANNOTATION_FENCE: &str = "kvfleet.dev/fence";
 
 /// Keys of the members' Secret.
-pub type Files = BTreeMap<String, ByteString>;
+pub type FenceFiles = BTreeMap<String, ByteString>;
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Record {
+struct FenceRecord {
     /// Where claims differ, the highest counts. The term cannot tell: it falls when a fence is taken back.
     serial: u64,
     order: Rebuild,
 }
 
-impl Record {
-    fn on(claim: &Claim) -> Option<Self> {
+impl FenceRecord {
+    fn from_claim(claim: &Claim) -> Option<Self> {
         serde_json::from_str(claim.annotations().get(ANNOTATION_FENCE)?).ok()
     }
 
-    fn after(last: Option<Self>, order: &Rebuild) -> Self {
-        Record {
+    fn next(last: Option<Self>, order: &Rebuild) -> Self {
+        FenceRecord {
             serial: last.map_or(0, |last| last.serial.saturating_add(u64::from(last.order != *order))),
             order: order.clone(),
         }
@@ -72,15 +72,15 @@ fn own_shard(validated: &Validated, claim: &Claim) -> Option<u32> {
 }
 
 /// By shard.
-fn latest(validated: &Validated, claims: &[Claim]) -> BTreeMap<u32, Record> {
-    let of = |claim| Record::on(claim).and_then(|record| Some((own_shard(validated, claim)?, record)));
-    let mut records: Vec<(u32, Record)> = claims.iter().filter_map(of).collect();
+fn latest(validated: &Validated, claims: &[Claim]) -> BTreeMap<u32, FenceRecord> {
+    let with_shard = |claim| FenceRecord::from_claim(claim).and_then(|record| Some((own_shard(validated, claim)?, record)));
+    let mut records: Vec<(u32, FenceRecord)> = claims.iter().filter_map(with_shard).collect();
     records.sort_by_key(|(_, record)| record.serial);
     records.into_iter().collect()
 }
 
 /// The fences that these claims record.
-pub fn files(validated: &Validated, claims: &[Claim]) -> Files {
+pub fn files(validated: &Validated, claims: &[Claim]) -> FenceFiles {
     latest(validated, claims)
         .iter()
         .map(|(shard, record)| record.file(*shard))
@@ -91,12 +91,12 @@ pub fn files(validated: &Validated, claims: &[Claim]) -> Files {
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn uncached_files(context: &Context, validated: &Validated, seen: &[Claim]) -> Result<Files, Error> {
-    let shards: BTreeSet<u32> = seen.iter().filter_map(|claim| own_shard(validated, claim)).collect();
+pub async fn uncached_files(context: &Context, validated: &Validated, observed: &[Claim]) -> Result<FenceFiles, Error> {
+    let shards: BTreeSet<u32> = observed.iter().filter_map(|claim| own_shard(validated, claim)).collect();
     let mut claims = Vec::new();
     for shard in shards {
         let names = validated.names.clone().in_shard(shard);
-        claims.extend(Box::pin(claims_to_come::all(context, &validated.namespace, &names)).await?);
+        claims.extend(Box::pin(live_claims::all(context, &validated.namespace, &names)).await?);
     }
     Ok(files(validated, &claims))
 }
@@ -105,28 +105,28 @@ pub async fn uncached_files(context: &Context, validated: &Validated, seen: &[Cl
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn put(context: &Context, validated: &Validated, order: &Rebuild) -> Result<(), Error> {
+pub async fn write(context: &Context, validated: &Validated, order: &Rebuild) -> Result<(), Error> {
     let claims = uncached::claims(context, validated).await?;
-    let record = Record::after(latest(validated, &claims).remove(&validated.shard), order);
-    for claim in lacking(validated, &claims, &record) {
-        annotate(context, validated, claim, &record).await.map_err(not_recorded(claim))?;
+    let record = FenceRecord::next(latest(validated, &claims).remove(&validated.shard), order);
+    for claim in outdated_claims(validated, &claims, &record) {
+        annotate(context, validated, claim, &record).await.map_err(write_error(claim))?;
     }
-    publish(context, validated, &Files::from([record.file(validated.shard)])).await
+    publish(context, validated, &FenceFiles::from([record.file(validated.shard)])).await
 }
 
 /// Copies the fence to claims that are new or have lost it: those that have it may all be replaced one day.
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn pass_on(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
+pub async fn propagate(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
     let Some(record) = latest(validated, claims).remove(&validated.shard) else {
         return Ok(());
     };
-    for claim in lacking(validated, claims, &record) {
+    for claim in outdated_claims(validated, claims, &record) {
         match annotate(context, validated, claim, &record).await {
             // Its event causes the next look.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-            written => written.map_err(not_recorded(claim))?,
+            written => written.map_err(write_error(claim))?,
         }
     }
     Ok(())
@@ -136,7 +136,7 @@ pub async fn pass_on(context: &Context, validated: &Validated, claims: &[Claim])
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn publish(context: &Context, validated: &Validated, files: &Files) -> Result<(), Error> {
+pub async fn publish(context: &Context, validated: &Validated, files: &FenceFiles) -> Result<(), Error> {
     let (namespace, name) = (&validated.namespace, validated.names.peer_tls_secret());
     let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
     let written = api
@@ -147,13 +147,13 @@ pub async fn publish(context: &Context, validated: &Validated, files: &Files) ->
         .map_err(Error::kubernetes(format!("write the fence to Secret {namespace}/{name}")))
 }
 
-fn lacking<'a>(validated: &Validated, claims: &'a [Claim], record: &Record) -> Vec<&'a Claim> {
+fn outdated_claims<'a>(validated: &Validated, claims: &'a [Claim], record: &FenceRecord) -> Vec<&'a Claim> {
     let own = claims.iter().filter(|claim| own_shard(validated, claim) == Some(validated.shard));
-    own.filter(|claim| Record::on(claim).as_ref() != Some(record)).collect()
+    own.filter(|claim| FenceRecord::from_claim(claim).as_ref() != Some(record)).collect()
 }
 
 /// Under the claim's version: it may have a later record than was seen.
-async fn annotate(context: &Context, validated: &Validated, claim: &Claim, record: &Record) -> kube::Result<()> {
+async fn annotate(context: &Context, validated: &Validated, claim: &Claim, record: &FenceRecord) -> kube::Result<()> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &validated.namespace);
     let patch = json!({ "metadata": { "resourceVersion": claim.resource_version(), "annotations": record.annotations() } });
     api.patch_metadata(&claim.name_any(), &PatchParams::default(), &Patch::Merge(patch))
@@ -161,7 +161,7 @@ async fn annotate(context: &Context, validated: &Validated, claim: &Claim, recor
         .map(drop)
 }
 
-fn not_recorded(claim: &Claim) -> impl FnOnce(kube::Error) -> Error {
+fn write_error(claim: &Claim) -> impl FnOnce(kube::Error) -> Error {
     Error::kubernetes(format!("record the fence on the volume claim {}", claim.name_any()))
 }
 
@@ -183,8 +183,8 @@ mod tests {
         }
     }
 
-    fn claim(name: &str, id: &str, record: Option<&Record>) -> Claim {
-        let metadata = json!({ "name": name, "labels": { "kvfleet.dev/cluster-id": id }, "annotations": record.map(Record::annotations) });
+    fn claim(name: &str, id: &str, record: Option<&FenceRecord>) -> Claim {
+        let metadata = json!({ "name": name, "labels": { "kvfleet.dev/cluster-id": id }, "annotations": record.map(FenceRecord::annotations) });
         Arc::new(serde_json::from_value(json!({ "metadata": metadata })).unwrap())
     }
 
@@ -203,8 +203,8 @@ mod tests {
     }
 
     #[test]
-    fn a_recreated_kvcluster_finds_the_fence_of_each_shard_on_any_one_of_its_claims() {
-        let [first, second, foreign] = [1, 2, 3].map(|rebuilds| Record::after(None, &order(rebuilds)));
+    fn recreated_cluster_finds_each_fence_on_any_claim_of_its_shard() {
+        let [first, second, foreign] = [1, 2, 3].map(|rebuilds| FenceRecord::next(None, &order(rebuilds)));
         let claims = [
             claim("data-prod-s0-0", "ours", None),
             claim("data-prod-s0-1", "ours", Some(&first)),
@@ -216,22 +216,22 @@ mod tests {
             read(&claims),
             [("fence-s0.json".to_owned(), order(1)), ("fence-s1.json".to_owned(), order(2))]
         );
-        assert_eq!(lacking(&recreated(), &claims, &first), [&claims[0]]);
+        assert_eq!(outdated_claims(&recreated(), &claims, &first), [&claims[0]]);
     }
 
     #[test]
-    fn the_fence_written_last_counts_after_a_crash_between_two_claims() {
-        for (before, after) in [(1, 2), (1, 0)] {
-            let old = || Record::after(None, &order(before));
-            let new = Record::after(Some(old()), &order(after));
+    fn latest_fence_wins_after_crash_between_two_claims() {
+        for (before, next) in [(1, 2), (1, 0)] {
+            let old = || FenceRecord::next(None, &order(before));
+            let new = FenceRecord::next(Some(old()), &order(next));
             let mut claims = [
                 claim("data-prod-s0-0", "ours", Some(&new)),
                 claim("data-prod-s0-1", "ours", Some(&old())),
             ];
-            assert_eq!(read(&claims)[0].1, order(after));
+            assert_eq!(read(&claims)[0].1, order(next));
             claims.reverse();
-            assert_eq!(read(&claims)[0].1, order(after));
-            assert_eq!(Record::after(Some(old()), &order(before)), old(), "a repeated step writes nothing");
+            assert_eq!(read(&claims)[0].1, order(next));
+            assert_eq!(FenceRecord::next(Some(old()), &order(before)), old(), "a repeated step writes nothing");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The calls that change the members of a group that runs.
 //!
-//! In: a [`Change`] of the plan. Out: one call of the leader, or the refusal that still stands. Absent: the decision.
+//! In: a [`MemberChange`] of the plan. Out: one call of the leader, or the refusal that still stands. Absent: the decision.
 
 use std::time::Instant;
 
@@ -8,11 +8,11 @@ use kvfleet_api::admin::NewMember;
 use kvfleet_client::admin;
 use kvfleet_crds::{conditions::Reason, names::PORT_PEER};
 
-use super::refusals::Refusals;
+use super::rejections::RejectionBackoff;
 use crate::{
     cluster::{
         observe::{Member, Observed, members::primary},
-        plan::membership::{Act, Change},
+        plan::membership::{Action, MemberChange},
         validate::Validated,
     },
     error::Error,
@@ -22,68 +22,68 @@ use crate::{
 /// told.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Halted`].
-pub async fn execute(validated: &Validated, observed: &Observed, refusals: &mut Refusals, change: &Change) -> Result<(), Error> {
-    match &change.act {
-        Act::Wait(_) => return Ok(()),
-        Act::Halt(message) => {
+/// [`Error::Pending`]; [`Error::Halted`].
+pub async fn execute(validated: &Validated, observed: &Observed, rejections: &mut RejectionBackoff, change: &MemberChange) -> Result<(), Error> {
+    match &change.action {
+        Action::Wait(_) => return Ok(()),
+        Action::Halt(message) => {
             return Err(Error::Halted {
                 reason: Reason::FOREIGN_VOLUMES,
                 message: message.clone(),
             });
         }
-        Act::AddLearner { .. } | Act::Promote { .. } | Act::Remove { .. } | Act::Release { .. } | Act::Replace { .. } => {}
+        Action::AddLearner { .. } | Action::Promote { .. } | Action::Remove { .. } | Action::Release { .. } | Action::Replace { .. } => {}
     }
     let Some((leader, _)) = primary(observed) else {
-        return Err(Error::Waits("the change of members waits for a primary".to_owned()));
+        return Err(Error::Pending("the change of members waits for a primary".to_owned()));
     };
-    if let Some(standing) = refusals.standing(&change.act, &leader.pod, Instant::now()) {
-        return Err(standing);
+    if let Some(rejection) = rejections.active(&change.action, &leader.pod, Instant::now()) {
+        return Err(rejection);
     }
-    match call(validated, observed, leader, &change.act).await? {
+    match send_request(validated, observed, leader, &change.action).await? {
         Ok(()) => {
-            refusals.forget();
+            rejections.reset();
             tracing::info!(
                 namespace = validated.namespace,
                 cluster = validated.names.cluster(),
-                change = %change.act,
+                change = %change.action,
                 "changed the members of the group"
             );
             Ok(())
         }
-        Err(refusal) => {
+        Err(error) => {
             tracing::info!(
                 namespace = validated.namespace,
                 cluster = validated.names.cluster(),
-                change = %change.act,
-                error = %crate::error::chain(&refusal),
+                change = %change.action,
+                error = %crate::error::chain(&error),
                 "the group does not change its members"
             );
-            Err(refusals.note(&change.act, &leader.pod, &refusal, Instant::now()))
+            Err(rejections.record(&change.action, &leader.pod, &error, Instant::now()))
         }
     }
 }
 
-async fn call(validated: &Validated, observed: &Observed, leader: &Member, act: &Act) -> Result<Result<(), admin::Error>, Error> {
-    let asked = match act {
-        Act::Release { pod } => observed.members.iter().find(|member| member.pod == *pod).unwrap_or(leader),
+async fn send_request(validated: &Validated, observed: &Observed, leader: &Member, action: &Action) -> Result<Result<(), admin::Error>, Error> {
+    let target = match action {
+        Action::Release { pod } => observed.members.iter().find(|member| member.pod == *pod).unwrap_or(leader),
         _ => leader,
     };
-    let address = asked.seen.as_ref().and_then(|pod| pod.address);
+    let address = target.pod_info.as_ref().and_then(|pod| pod.address);
     let (Some(admin), Some(address)) = (&observed.admin, address) else {
-        return Err(Error::Waits(format!("{act}: {} has no address", asked.pod)));
+        return Err(Error::Pending(format!("{action}: {} has no address", target.pod)));
     };
-    let new = |pod: &str, id: u64| NewMember {
+    let new_member = |pod: &str, id: u64| NewMember {
         id,
         name: pod.to_owned(),
         peer: format!("{}:{PORT_PEER}", validated.names.pod_host(&validated.namespace, pod)),
     };
-    Ok(match act {
-        Act::Wait(_) | Act::Halt(_) => Ok(()),
-        Act::Release { .. } => admin.release(address).await.map(drop),
-        Act::AddLearner { pod, id } => admin.add_member(address, &new(pod, *id)).await.map(drop),
-        Act::Promote { pod: _, id } => admin.promote(address, *id).await.map(drop),
-        Act::Remove { pod: _, id } => admin.remove_member(address, *id).await.map(drop),
-        Act::Replace { pod, old, new: id } => admin.replace_member(address, *old, &new(pod, *id)).await.map(drop),
+    Ok(match action {
+        Action::Wait(_) | Action::Halt(_) => Ok(()),
+        Action::Release { .. } => admin.release(address).await.map(drop),
+        Action::AddLearner { pod, id } => admin.add_member(address, &new_member(pod, *id)).await.map(drop),
+        Action::Promote { pod: _, id } => admin.promote(address, *id).await.map(drop),
+        Action::Remove { pod: _, id } => admin.remove_member(address, *id).await.map(drop),
+        Action::Replace { pod, old, new: id } => admin.replace_member(address, *old, &new_member(pod, *id)).await.map(drop),
     })
 }

@@ -14,10 +14,10 @@ use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn make_again(context: &Context, namespace: &str, member: &Member, why: &str) -> Result<(), Error> {
-    let Some(as_seen) = as_seen(member) else { return Ok(()) };
-    if delete(context, namespace, &member.pod, &as_seen).await? {
-        tracing::info!(namespace, pod = member.pod, why, "a pod is made again");
+pub async fn recreate(context: &Context, namespace: &str, member: &Member, reason: &str) -> Result<(), Error> {
+    let Some(params) = if_unchanged(member) else { return Ok(()) };
+    if delete(context, namespace, &member.pod, &params).await? {
+        tracing::info!(namespace, pod = member.pod, reason, "a pod is made again");
     }
     Ok(())
 }
@@ -27,13 +27,13 @@ pub async fn make_again(context: &Context, namespace: &str, member: &Member, why
 /// # Errors
 /// [`Error::Kubernetes`]
 pub async fn force_delete(context: &Context, namespace: &str, member: &Member) -> Result<bool, Error> {
-    let Some(as_seen) = as_seen(member) else { return Ok(false) };
-    delete(context, namespace, &member.pod, &as_seen.grace_period(0)).await
+    let Some(params) = if_unchanged(member) else { return Ok(false) };
+    delete(context, namespace, &member.pod, &params.grace_period(0)).await
 }
 
-async fn delete(context: &Context, namespace: &str, pod: &str, parameters: &DeleteParams) -> Result<bool, Error> {
+async fn delete(context: &Context, namespace: &str, pod: &str, params: &DeleteParams) -> Result<bool, Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    match api.delete(pod, parameters).await {
+    match api.delete(pod, params).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
         Err(error) => Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
@@ -43,9 +43,9 @@ async fn delete(context: &Context, namespace: &str, pod: &str, parameters: &Dele
 /// Has the pod of a member evicted, if it is the pod that was seen and no other member is away.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Kubernetes`]
+/// [`Error::Pending`]; [`Error::Kubernetes`]
 pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Result<(), Error> {
-    let Some(seen) = &member.seen else { return Ok(()) };
+    let Some(info) = &member.pod_info else { return Ok(()) };
     let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
     // An eviction that fails on its precondition has used the budget already, for two minutes. So the pod is read first, and its version,
     // which any label changes, is no condition.
@@ -53,24 +53,24 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
         .get_metadata_opt(pod)
         .await
         .map_err(Error::kubernetes(format!("read Pod {namespace}/{pod}")))?;
-    if live.is_none_or(|live| live.metadata.uid != seen.uid) {
+    if live.is_none_or(|live| live.metadata.uid != info.uid) {
         tracing::info!(namespace, pod, "a pod is not evicted: the one that was seen is gone");
         return Ok(());
     }
     let same_pod = Preconditions {
-        uid: seen.uid.clone(),
+        uid: info.uid.clone(),
         resource_version: None,
     };
-    let parameters = EvictParams {
+    let params = EvictParams {
         delete_options: Some(DeleteParams::default().preconditions(same_pod)),
         ..EvictParams::default()
     };
-    match api.evict(pod, &parameters).await {
+    match api.evict(pod, &params).await {
         Ok(_) => {
             tracing::info!(namespace, pod, "a member's pod is evicted");
             Ok(())
         }
-        Err(kube::Error::Api(status)) if status.code == 429 => Err(Error::Waits(format!(
+        Err(kube::Error::Api(status)) if status.code == 429 => Err(Error::Pending(format!(
             "the PodDisruptionBudget does not let {pod} go now: another member is away, or was a moment ago"
         ))),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
@@ -79,10 +79,10 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
 }
 
 /// On the condition that it is the pod that was seen, as it was seen: one that has become ready in the meantime has another version.
-fn as_seen(member: &Member) -> Option<DeleteParams> {
-    let seen = member.seen.as_ref()?;
+fn if_unchanged(member: &Member) -> Option<DeleteParams> {
+    let info = member.pod_info.as_ref()?;
     Some(DeleteParams::default().preconditions(Preconditions {
-        uid: seen.uid.clone(),
-        resource_version: seen.version.clone(),
+        uid: info.uid.clone(),
+        resource_version: info.resource_version.clone(),
     }))
 }

@@ -7,9 +7,9 @@ use kvfleet_crds::cluster::{RebuildPhase, RebuildSource};
 
 use crate::{
     cluster::{
-        notes::Notes,
+        reconcile_state::ReconcileState,
         observe::{Member, Observed},
-        plan::rebuild::Act,
+        plan::rebuild::Action,
         shard::shard,
         status::write::write,
         validate::Validated,
@@ -21,24 +21,24 @@ use crate::{
 /// Carries the step out.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Kubernetes`]; [`Error::Member`].
-pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, notes: &mut Notes, act: &Act) -> Result<(), Error> {
+/// [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
+pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState, action: &Action) -> Result<(), Error> {
     let record = shard(&observed.status).and_then(|shard| shard.rebuild.as_ref());
-    let order = |source: &RebuildSource| Rebuild {
+    let request = |source: &RebuildSource| Rebuild {
         cluster_id: validated.cluster_id.clone(),
         // No member has the id 0.
         survivor: source.id.parse().unwrap_or(0),
         term: source.term,
     };
-    let phase = match act {
-        Act::Wait(_) => return Ok(()),
-        Act::Choose(_) => RebuildPhase::Fencing,
-        Act::Refuse(_) => {
+    let phase = match action {
+        Action::Wait(_) => return Ok(()),
+        Action::Choose(_) => RebuildPhase::Fencing,
+        Action::Refuse(_) => {
             if let Some(source) = record.and_then(|record| record.source.as_ref()) {
                 // Back to the fence of the rebuild before, which at term 0 stops no member.
                 let earlier = Rebuild {
                     term: source.term.saturating_sub(Rebuild::TERM_STEP),
-                    ..order(source)
+                    ..request(source)
                 };
                 let is_fenced = |member: &&Member| {
                     member
@@ -51,56 +51,56 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             }
             RebuildPhase::Refused
         }
-        Act::Fence { source, pods } => {
-            fence(context, validated, &order(source), pods).await?;
+        Action::Fence { source, pods } => {
+            fence(context, validated, &request(source), pods).await?;
             if record.is_none_or(|record| record.phase != RebuildPhase::Fencing) {
                 return Ok(());
             }
             RebuildPhase::Rebuilding
         }
-        Act::Order(source) => {
+        Action::Start(source) => {
             let survivor = observed.members.iter().find(|member| member.pod == source.pod);
-            let (Some(admin), Some(address)) = (&observed.admin, survivor.and_then(|member| member.seen.as_ref()?.address)) else {
-                return Err(Error::Waits(format!("waiting to hear from {}", source.pod)));
+            let (Some(admin), Some(address)) = (&observed.admin, survivor.and_then(|member| member.pod_info.as_ref()?.address)) else {
+                return Err(Error::Pending(format!("waiting to hear from {}", source.pod)));
             };
-            let told = admin.rebuild(address, &order(source)).await;
-            return told.map_err(Error::member(format!("rebuild the group at {}", source.pod)));
+            let result = admin.rebuild(address, &request(source)).await;
+            return result.map_err(Error::member(format!("rebuild the group at {}", source.pod)));
         }
-        Act::Complete { .. } => {
+        Action::Complete { .. } => {
             // The survivor may lack the last settings, and their revision means nothing in its log.
-            notes.settings = None;
-            notes.refusals.forget();
+            state.settings = None;
+            state.rejections.reset();
             context
-                .event(observed.cluster.as_ref(), EventType::Warning, "Rebuilt", "Rebuild", act.to_string())
+                .event(observed.cluster.as_ref(), EventType::Warning, "Rebuilt", "Rebuild", action.to_string())
                 .await;
             RebuildPhase::Completed
         }
     };
-    let mut status = notes.status(&observed.cluster);
+    let mut status = state.status(&observed.cluster);
     for shard in &mut status.shards {
         let Some(record) = &mut shard.rebuild else { continue };
-        (record.phase, record.message) = (phase, act.to_string());
-        match act {
-            Act::Choose(source) => record.source = Some(source.clone()),
+        (record.phase, record.message) = (phase, action.to_string());
+        match action {
+            Action::Choose(source) => record.source = Some(source.clone()),
             // By this the Tenants' controller knows that what it has put may be gone.
-            Act::Complete { founder } => shard.bootstrap_id = Some(founder.to_string()),
+            Action::Complete { founder } => shard.bootstrap_id = Some(founder.to_string()),
             _ => {}
         }
     }
-    write(context, &observed.cluster, &mut notes.written, status).await
+    write(context, &observed.cluster, &mut state.written, status).await
 }
 
 /// The file first: every pod that starts afterwards reads it. Pods go by name, because one made since the look may be older than the file.
-async fn fence(context: &Context, validated: &Validated, order: &Rebuild, pods: &[String]) -> Result<(), Error> {
+async fn fence(context: &Context, validated: &Validated, request: &Rebuild, pods: &[String]) -> Result<(), Error> {
     let namespace = &validated.namespace;
     // Data in memory goes with its pod, and a group that is formed again begins below any fence.
     if !validated.spec.storage.is_in_memory() {
-        Box::pin(super::fence::put(context, validated, order)).await?;
+        Box::pin(super::fence::write(context, validated, request)).await?;
     }
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     for pod in pods {
         match api.delete(pod, &DeleteParams::default()).await {
-            Ok(_) => tracing::warn!(namespace, pod, term = order.term, "a pod is restarted to read the fence"),
+            Ok(_) => tracing::warn!(namespace, pod, term = request.term, "a pod is restarted to read the fence"),
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => return Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
         }

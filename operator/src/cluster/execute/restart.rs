@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use kvfleet_api::admin::Fenced;
 use kvfleet_client::admin::AdminClient;
 
-use super::pods::{evict, make_again};
+use super::pods::{evict, recreate};
 use crate::{
     cluster::{
         observe::Observed,
-        plan::restart::{Act, Restart},
+        plan::restart::{Action, Restart},
     },
     error::Error,
     runtime::context::Context,
@@ -21,15 +21,15 @@ use crate::{
 /// Does what is due.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Kubernetes`].
+/// [`Error::Pending`]; [`Error::Kubernetes`].
 pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) -> Result<(), Error> {
     let namespace = observed.namespace();
     for member in &observed.members {
-        match &restart.act {
-            Act::HandOver(pod) if *pod == member.pod => hand_over(observed, pod).await?,
-            Act::Evict(pod) if *pod == member.pod => evict(context, &namespace, member).await?,
-            Act::Delete(pod) if *pod == member.pod => make_again(context, &namespace, member, "it is down under an earlier spec").await?,
-            Act::Remake(pods) if pods.contains(&member.pod) => make_again(context, &namespace, member, "it did not come up").await?,
+        match &restart.action {
+            Action::TransferLeadership(pod) if *pod == member.pod => transfer_leadership(observed, pod).await?,
+            Action::Evict(pod) if *pod == member.pod => evict(context, &namespace, member).await?,
+            Action::Delete(pod) if *pod == member.pod => recreate(context, &namespace, member, "it is down under an earlier spec").await?,
+            Action::Recreate(pods) if pods.contains(&member.pod) => recreate(context, &namespace, member, "it did not come up").await?,
             _ => {}
         }
     }
@@ -39,9 +39,9 @@ pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) 
 /// Asks the primary in this pod to let another member lead.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Member`].
-pub async fn hand_over(observed: &Observed, pod: &str) -> Result<(), Error> {
-    let (admin, address) = reach(observed, pod)?;
+/// [`Error::Pending`]; [`Error::Member`].
+pub async fn transfer_leadership(observed: &Observed, pod: &str) -> Result<(), Error> {
+    let (admin, address) = admin_endpoint(observed, pod)?;
     admin
         .transfer_leadership(address)
         .await
@@ -53,17 +53,17 @@ pub async fn hand_over(observed: &Observed, pod: &str) -> Result<(), Error> {
 /// Tells the member in this pod whether it is fenced.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Member`].
-pub async fn fence(observed: &Observed, pod: &str, fenced: Fenced) -> Result<(), Error> {
-    let (admin, address) = reach(observed, pod)?;
+/// [`Error::Pending`]; [`Error::Member`].
+pub async fn set_fenced(observed: &Observed, pod: &str, fenced: Fenced) -> Result<(), Error> {
+    let (admin, address) = admin_endpoint(observed, pod)?;
     admin
         .put_fenced(address, fenced)
         .await
         .map_err(Error::member(format!("change the fence of {pod}")))
 }
 
-fn reach<'a>(observed: &'a Observed, pod: &str) -> Result<(&'a AdminClient, SocketAddr), Error> {
+fn admin_endpoint<'a>(observed: &'a Observed, pod: &str) -> Result<(&'a AdminClient, SocketAddr), Error> {
     let member = observed.members.iter().find(|member| member.pod == pod);
-    let way = observed.admin.as_ref().zip(member.and_then(|member| member.seen.as_ref()?.address));
-    way.ok_or_else(|| Error::Waits(format!("waiting until {pod} has an address")))
+    let endpoint = observed.admin.as_ref().zip(member.and_then(|member| member.pod_info.as_ref()?.address));
+    endpoint.ok_or_else(|| Error::Pending(format!("waiting until {pod} has an address")))
 }

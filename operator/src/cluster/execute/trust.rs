@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::{
     cluster::{
         observe::{Member, Observed},
-        plan::trust::{Act, Evidence, Loaded},
+        plan::trust::{Action, TrustInput, LoadedTls},
     },
     runtime::context::Context,
 };
@@ -24,23 +24,23 @@ use crate::{
 /// The kubelet refreshes a mounted Secret when its pod changes, and otherwise only every 60 to 90 s.
 const ANNOTATION_REFRESH: &str = "kvfleet.dev/tls-refresh";
 /// It may see the pod's change before the Secret's, so a nudge is repeated: so often, so far apart.
-const NUDGES: (u8, Duration) = (3, Duration::from_secs(5));
+const REFRESH_RETRIES: (u8, Duration) = (3, Duration::from_secs(5));
 
 /// What is remembered of the certificates between looks.
 #[derive(Default)]
-pub struct Known {
+pub struct TrustState {
     /// As found last.
     pub status: Option<TrustStatus>,
     /// What the spec asked for at that time.
-    asked: (Option<i64>, bool),
+    request: (Option<i64>, bool),
     /// The files that pods were nudged for, how often, and when last.
-    nudged: Option<(Trust, u8, Instant)>,
+    last_refresh: Option<(Trust, u8, Instant)>,
 }
 
-impl Known {
+impl TrustState {
     /// Whether the Secrets need no look before their usual one.
-    pub fn is_calm(&self, observed: &Observed) -> bool {
-        self.asked == asked(observed) && !self.is_rotating(observed)
+    pub fn is_settled(&self, observed: &Observed) -> bool {
+        self.request == rotation_request(observed) && !self.is_rotating(observed)
     }
 
     pub fn is_rotating(&self, observed: &Observed) -> bool {
@@ -50,69 +50,69 @@ impl Known {
 }
 
 /// The generation, and whether the moment of `maintenance.trustRotatedAt` has come.
-fn asked(observed: &Observed) -> (Option<i64>, bool) {
-    let moment = observed.cluster.spec.maintenance.trust_rotated_at.as_ref();
-    (observed.cluster.metadata.generation, moment.is_some_and(|at| at.0 <= observed.now))
+fn rotation_request(observed: &Observed) -> (Option<i64>, bool) {
+    let rotated_at = observed.cluster.spec.maintenance.trust_rotated_at.as_ref();
+    (observed.cluster.metadata.generation, rotated_at.is_some_and(|time| time.0 <= observed.now))
 }
 
 /// What the pods of all shards have loaded. One without a node has mounted nothing.
-pub fn loaded(observed: &Observed) -> Vec<(String, Loaded)> {
-    let of = |member: &Member| {
-        member.seen.as_ref().filter(|pod| pod.node.is_some() || pod.address.is_some())?;
+pub fn loaded_by_pods(observed: &Observed) -> Vec<(String, LoadedTls)> {
+    let to_entry = |member: &Member| {
+        member.pod_info.as_ref().filter(|pod| pod.node.is_some() || pod.address.is_some())?;
         let loaded = match &member.report {
-            Some(report) => report.trust.clone().map_or(Loaded::Unreported, Loaded::Files),
-            None => Loaded::Silent,
+            Some(report) => report.trust.clone().map_or(LoadedTls::Unreported, LoadedTls::Files),
+            None => LoadedTls::NoResponse,
         };
         Some((member.pod.clone(), loaded))
     };
-    observed.all_members().filter_map(of).collect()
+    observed.all_members().filter_map(to_entry).collect()
 }
 
 /// Notes how far the certificates are, and nudges the pods that a rotation waits for.
-pub async fn follow(context: &Context, observed: &Observed, evidence: &Evidence, act: &Act, known: &mut Known) {
-    let is_awaited = |(_, loaded): &(String, Loaded)| *loaded != Loaded::Unreported;
-    let step = match act {
-        Act::Wait(step) => Some(*step),
+pub async fn track_rotation(context: &Context, observed: &Observed, input: &TrustInput, action: &Action, state: &mut TrustState) {
+    let is_awaited = |(_, loaded): &(String, LoadedTls)| *loaded != LoadedTls::Unreported;
+    let step = match action {
+        Action::Wait(step) => Some(*step),
         // The old authority is accepted until the last member has loaded the last step.
-        _ if known.is_rotating(observed) && evidence.behind().any(is_awaited) => Some("step 3 of 3, dropping the old authority"),
+        _ if state.is_rotating(observed) && input.lagging().any(is_awaited) => Some("step 3 of 3, dropping the old authority"),
         _ => None,
     };
     let time = |seconds| Time(Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX));
-    let ends = [&evidence.peer, &evidence.operator]
+    let expiries = [&input.peer, &input.operator]
         .into_iter()
         .filter_map(|leaf| Some(leaf.certificate()?.expires));
-    known.asked = asked(observed);
-    known.status = ends.min().map(|end| TrustStatus {
-        authority_expires_at: time(evidence.authority.expires),
-        certificates_expire_at: time(end),
-        rotation: step.map(|step| format!("{step}: waiting for {}", awaited(evidence))),
+    state.request = rotation_request(observed);
+    state.status = expiries.min().map(|expiry| TrustStatus {
+        authority_expires_at: time(input.authority.expires),
+        certificates_expire_at: time(expiry),
+        rotation: step.map(|step| format!("{step}: waiting for {}", lagging_pods(input))),
     });
     if step.is_some() {
-        nudge(context, observed, evidence, known).await;
+        trigger_refresh(context, observed, input, state).await;
     }
 }
 
 /// The first few, so that the message stays short with many shards.
-fn awaited(evidence: &Evidence) -> String {
-    let pods = evidence.behind().take(7).map(|(pod, loaded)| match loaded {
-        Loaded::Files(_) => pod.clone(),
-        Loaded::Silent => format!("{pod} (does not answer)"),
-        Loaded::Unreported => format!("{pod} (too old to report its certificates: set a newer spec.image)"),
+fn lagging_pods(input: &TrustInput) -> String {
+    let pods = input.lagging().take(7).map(|(pod, loaded)| match loaded {
+        LoadedTls::Files(_) => pod.clone(),
+        LoadedTls::NoResponse => format!("{pod} (does not answer)"),
+        LoadedTls::Unreported => format!("{pod} (too old to report its certificates: set a newer spec.image)"),
     });
     pods.collect::<Vec<_>>().join(", ")
 }
 
-async fn nudge(context: &Context, observed: &Observed, evidence: &Evidence, known: &mut Known) {
-    let files = evidence.peer.files();
-    let count = match known.nudged.as_ref().filter(|(last, ..)| *last == files) {
-        Some((_, count, at)) if *count >= NUDGES.0 || at.elapsed() < NUDGES.1 => return,
+async fn trigger_refresh(context: &Context, observed: &Observed, input: &TrustInput, state: &mut TrustState) {
+    let files = input.peer.files();
+    let count = match state.last_refresh.as_ref().filter(|(last, ..)| *last == files) {
+        Some((_, count, time)) if *count >= REFRESH_RETRIES.0 || time.elapsed() < REFRESH_RETRIES.1 => return,
         Some((_, count, _)) => count + 1,
         None => 1,
     };
-    known.nudged = Some((files, count, Instant::now()));
+    state.last_refresh = Some((files, count, Instant::now()));
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION_REFRESH: Timestamp::now().to_string() } } }));
-    for (pod, _) in evidence.behind() {
+    for (pod, _) in input.lagging() {
         // It only saves time, so a refusal holds nothing up.
         if let Err(error) = api.patch_metadata(pod, &PatchParams::default(), &patch).await {
             tracing::warn!(pod, %error, "the pod could not be annotated: it gets its certificates within 90 s");

@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::{
-        observe::{Claim, claims::cluster_of, claims_to_come},
+        observe::{Claim, claims::cluster_of, live_claims},
         validate::Validated,
     },
     error::Error,
@@ -14,7 +14,7 @@ pub(super) async fn claims(context: &Context, validated: &Validated) -> Result<V
     if validated.spec.storage.is_in_memory() {
         return Ok(Vec::new());
     }
-    let mut claims = claims_to_come::all(context, &validated.namespace, &validated.names).await?;
+    let mut claims = live_claims::all(context, &validated.namespace, &validated.names).await?;
     claims.retain(|claim| cluster_of(claim) == Some(validated.cluster_id.as_str()));
     Ok(claims)
 }

@@ -1,6 +1,6 @@
 //! Volumes grow and go, and a primary leaves a cordoned node.
 //!
-//! In: an [`Act`] of the plan. Out: writes, each on the condition that the object is the one that was seen. Before a claim is deleted,
+//! In: an [`Action`] of the plan. Out: writes, each on the condition that the object is the one that was seen. Before a claim is deleted,
 //! what the decision rests on is read again from the API server itself. Absent: the decision.
 
 use std::time::{Duration, Instant};
@@ -19,124 +19,124 @@ use kvfleet_crds::KvCluster;
 use kvfleet_units::quantity;
 use serde_json::json;
 
-use super::pods::{evict, force_delete, make_again};
+use super::pods::{evict, force_delete, recreate};
 use crate::{
     cluster::{
         observe::{
             Claim, Member, Observed,
             missing_nodes::is_missing,
-            nodes::{Remembered, lost_node},
-            seen_set::SeenSet,
-            volumes::{ANNOTATION_GROWN_TO, ANNOTATION_REQUESTED, Loss, Volumes},
+            nodes::{InfraTracker, lost_node},
+            stateful_set::StatefulSetInfo,
+            volumes::{ANNOTATION_GROWN_TO, ANNOTATION_REQUESTED, VolumeLoss, Volumes},
         },
-        plan::volumes::{Act, growth},
+        plan::volumes::{Action, growth},
     },
-    error::{Error, Kind},
+    error::{Error, ErrorKind},
     runtime::context::Context,
 };
 
 /// When a resize that was refused is tried again: a StorageClass or a quota may have been changed.
-const AFTER_REFUSAL: Duration = Duration::from_secs(20);
+const REJECTED_RESIZE_DELAY: Duration = Duration::from_secs(20);
 /// When one that failed otherwise is. In between the rest of the plan has its turn.
-const AFTER_FAILURE: Duration = Duration::from_secs(2);
+const FAILED_RESIZE_DELAY: Duration = Duration::from_secs(2);
 /// A member of an earlier version chooses its successor itself, who may be on a cordoned node too. So may the one that a rollout hands
 /// over to: without this pause the two would pass leadership back and forth.
-pub const BETWEEN_HANDOVERS: Duration = Duration::from_secs(30);
+pub const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 
 /// Does what is due.
 ///
 /// # Errors
-/// [`Error::Waits`]; [`Error::Kubernetes`]; [`Error::Member`].
-pub async fn execute(context: &Context, observed: &Observed, remembered: &mut Remembered, act: &Act) -> Result<(), Error> {
+/// [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
+pub async fn execute(context: &Context, observed: &Observed, tracker: &mut InfraTracker, action: &Action) -> Result<(), Error> {
     let namespace = observed.namespace();
-    match act {
-        Act::AwaitGrowth { .. } | Act::AwaitSet { .. } | Act::Wait(_) => Ok(()),
-        Act::Grow { claims, to } | Act::Lower { claims, to } => {
+    match action {
+        Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_) => Ok(()),
+        Action::Grow { claims, to } | Action::Lower { claims, to } => {
             // One that is refused does not keep the others small.
-            let mut all = Ok(());
+            let mut combined = Ok(());
             for name in claims {
-                let grown = grow(context, observed, claim(observed, name)?, *to).await;
-                all = all.and(grown);
+                let grown = grow(context, observed, find_claim(observed, name)?, *to).await;
+                combined = combined.and(grown);
             }
-            note_resize(observed, remembered, all)
+            track_resize(observed, tracker, combined)
         }
-        Act::RemakeSet { .. } => {
+        Action::RecreateSet { .. } => {
             let deleted = orphan_pods(context, observed).await;
-            remembered.remade_set = deleted.is_ok();
-            note_resize(observed, remembered, deleted)
+            tracker.recreating_set = deleted.is_ok();
+            track_resize(observed, tracker, deleted)
         }
-        Act::DeleteLost { claim: name, loss } => {
-            let claim = claim(observed, name)?;
-            if matches!(loss, Loss::NodeGone(_)) && lost_node(context, claim).await?.is_none() {
-                return Err(Error::Waits(format!("the node of the volume claim {name} is back")));
+        Action::DeleteLost { claim: name, loss } => {
+            let claim = find_claim(observed, name)?;
+            if matches!(loss, VolumeLoss::NodeGone(_)) && lost_node(context, claim).await?.is_none() {
+                return Err(Error::Pending(format!("the node of the volume claim {name} is back")));
             }
-            delete(context, observed, claim, EventType::Warning, act).await
+            delete(context, observed, claim, EventType::Warning, action).await
         }
-        Act::DeleteRetired { claim: name, pod } => {
+        Action::DeleteRetired { claim: name, pod } => {
             let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
             let read = pods.get_metadata_opt(pod).await;
             if read.map_err(Error::kubernetes(format!("read Pod {namespace}/{pod}")))?.is_some() {
-                return Err(Error::Waits(format!("{pod} still uses the volume claim {name}")));
+                return Err(Error::Pending(format!("{pod} still uses the volume claim {name}")));
             }
-            delete(context, observed, claim(observed, name)?, EventType::Normal, act).await
+            delete(context, observed, find_claim(observed, name)?, EventType::Normal, action).await
         }
-        Act::Evict(pod) => evict(context, &namespace, member(observed, pod)?).await,
-        Act::DeletePod(pod) => make_again(context, &namespace, member(observed, pod)?, "its volume claim was deleted").await,
-        Act::ForceDelete { pod, node } => {
+        Action::Evict(pod) => evict(context, &namespace, find_member(observed, pod)?).await,
+        Action::DeletePod(pod) => recreate(context, &namespace, find_member(observed, pod)?, "its volume claim was deleted").await,
+        Action::ForceDelete { pod, node } => {
             if !is_missing(context, node).await? {
-                return Err(Error::Waits(format!("the node of {pod} is back")));
+                return Err(Error::Pending(format!("the node of {pod} is back")));
             }
-            if force_delete(context, &namespace, member(observed, pod)?).await? {
-                tracing::info!(namespace, "{act}");
+            if force_delete(context, &namespace, find_member(observed, pod)?).await? {
+                tracing::info!(namespace, "{action}");
                 let cluster = observed.cluster.as_ref();
                 let note = format!(
-                    "{act}. Kubernetes detaches a network volume from a deleted node only after six minutes: to avoid that wait, taint a \
+                    "{action}. Kubernetes detaches a network volume from a deleted node only after six minutes: to avoid that wait, taint a \
                      node that is off with node.kubernetes.io/out-of-service before you delete it"
                 );
                 context.event(cluster, EventType::Warning, "NodeGone", "DeletePod", note).await;
             }
             Ok(())
         }
-        Act::HandOver { from, to } => {
-            remembered.next_handover = Some(Instant::now() + BETWEEN_HANDOVERS);
-            let address = member(observed, from)?.seen.as_ref().and_then(|pod| pod.address);
+        Action::TransferLeadership { from, to } => {
+            tracker.next_transfer = Some(Instant::now() + TRANSFER_COOLDOWN);
+            let address = find_member(observed, from)?.pod_info.as_ref().and_then(|pod| pod.address);
             let (Some(admin), Some(address)) = (&observed.admin, address) else {
                 return Ok(());
             };
-            let done = admin.transfer_leadership_to(address, to).await;
-            done.map_err(Error::member(format!("move leadership away from {from}")))
+            let result = admin.transfer_leadership_to(address, to).await;
+            result.map_err(Error::member(format!("move leadership away from {from}")))
         }
     }
 }
 
-fn claim<'a>(observed: &'a Observed, name: &str) -> Result<&'a Claim, Error> {
+fn find_claim<'a>(observed: &'a Observed, name: &str) -> Result<&'a Claim, Error> {
     let found = observed.claims.iter().find(|claim| claim.name_any() == name);
-    found.ok_or_else(|| Error::Waits(format!("the volume claim {name} is not there")))
+    found.ok_or_else(|| Error::Pending(format!("the volume claim {name} is not there")))
 }
 
-fn member<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Member, Error> {
+fn find_member<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Member, Error> {
     let found = observed.members.iter().find(|member| member.pod == pod);
-    found.ok_or_else(|| Error::Waits(format!("{pod} is not there")))
+    found.ok_or_else(|| Error::Pending(format!("{pod} is not there")))
 }
 
 /// A refusal is no failure of the pass: status tells it for as long as the volumes are too small.
-fn note_resize(observed: &Observed, remembered: &mut Remembered, result: Result<(), Error>) -> Result<(), Error> {
-    remembered.generation = observed.cluster.metadata.generation;
-    let before = remembered.resize.take().and_then(|(_, why)| why);
+fn track_resize(observed: &Observed, tracker: &mut InfraTracker, result: Result<(), Error>) -> Result<(), Error> {
+    tracker.generation = observed.cluster.metadata.generation;
+    let last_rejection = tracker.resize.take().and_then(|(_, reason)| reason);
     let Err(error) = result else { return Ok(()) };
-    if let Error::Kubernetes { what, source } = &error
+    if let Error::Kubernetes { action, source } = &error
         && let kube::Error::Api(status) = source.as_ref()
-        && (status.code == 403 || error.kind() == Kind::Refused)
+        && (status.code == 403 || error.kind() == ErrorKind::Permanent)
     {
-        remembered.resize = Some((Instant::now() + AFTER_REFUSAL, Some(format!("cannot {what}: {}", status.message))));
+        tracker.resize = Some((Instant::now() + REJECTED_RESIZE_DELAY, Some(format!("cannot {action}: {}", status.message))));
         return Ok(());
     }
-    remembered.resize = Some((Instant::now() + AFTER_FAILURE, before));
+    tracker.resize = Some((Instant::now() + FAILED_RESIZE_DELAY, last_rejection));
     Err(error)
 }
 
 /// Whether it was written. If the object has changed or gone since it was seen, the next look decides again.
-fn written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
+fn was_written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
     match result {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
@@ -146,7 +146,7 @@ fn written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
 
 /// Under the claim's version: a person may have asked for more in the meantime.
 async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) -> Result<(), Error> {
-    let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::text(to));
+    let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::format(to));
     let volumes = Volumes::of(observed);
     let is_automatic = volumes.size < to && to == growth::target(&volumes);
     let patch = json!({
@@ -158,7 +158,7 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
     });
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
     let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
-    if written(patched, format!("resize the volume claim {name} to {size}"))? {
+    if was_written(patched, format!("resize the volume claim {name} to {size}"))? {
         tracing::info!(namespace, name, size, "changed the request of a volume claim");
     }
     Ok(())
@@ -166,7 +166,7 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
 
 /// Makes the KvCluster a second owner of the set's pods, so that they go with it also while they have no StatefulSet. They are listed
 /// uncached: there is no second chance for one that the cache lacks.
-async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &SeenSet) -> Result<(), Error> {
+async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &StatefulSetInfo) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let members = ListParams::default().labels_from(&Selector::from_iter(observed.names().shard_labels(observed.shard)));
     let pods = api
@@ -182,24 +182,24 @@ async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &Seen
         let patch =
             Patch::Strategic(json!({ "metadata": { "resourceVersion": pod.resource_version(), "ownerReferences": owner.as_slice() } }));
         let patched = api.patch_metadata(&name, &PatchParams::default(), &patch).await;
-        if !written(patched, format!("make the KvCluster an owner of {name}"))? {
-            return Err(Error::Waits(format!("{name} has just changed")));
+        if !was_written(patched, format!("make the KvCluster an owner of {name}"))? {
+            return Err(Error::Pending(format!("{name} has just changed")));
         }
     }
     Ok(())
 }
 
 async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
-    let Some(set) = &observed.set else { return Ok(()) };
+    let Some(set) = &observed.stateful_set else { return Ok(()) };
     let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
     Box::pin(add_cluster_as_owner(context, observed, set)).await?;
-    let parameters = DeleteParams::orphan().preconditions(Preconditions {
+    let params = DeleteParams::orphan().preconditions(Preconditions {
         uid: set.uid.clone(),
         resource_version: None,
     });
     let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
-    if written(
-        api.delete(&name, &parameters).await,
+    if was_written(
+        api.delete(&name, &params).await,
         format!("delete the StatefulSet {name} without its pods"),
     )? {
         tracing::info!(namespace, name, "the StatefulSet is made again with another volume size");
@@ -207,24 +207,24 @@ async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error
     Ok(())
 }
 
-async fn delete(context: &Context, observed: &Observed, claim: &Claim, severity: EventType, act: &Act) -> Result<(), Error> {
+async fn delete(context: &Context, observed: &Observed, claim: &Claim, severity: EventType, action: &Action) -> Result<(), Error> {
     let (namespace, name, cluster) = (observed.namespace(), claim.name_any(), observed.cluster.as_ref());
     // The cache may not show yet that the cluster was paused, scaled up again, or told to retain.
     let clusters: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
     let live = clusters.get_metadata(&cluster.name_any()).await;
     let live = live.map_err(Error::kubernetes(format!("read the KvCluster before deleting {name}")))?;
     if live.uid() != cluster.uid() || live.metadata.generation != cluster.metadata.generation {
-        return Err(Error::Waits("the KvCluster has just changed".to_owned()));
+        return Err(Error::Pending("the KvCluster has just changed".to_owned()));
     }
-    let as_seen = DeleteParams::default().preconditions(Preconditions {
+    let params = DeleteParams::default().preconditions(Preconditions {
         uid: claim.uid(),
         resource_version: claim.resource_version(),
     });
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
-    if written(api.delete(&name, &as_seen).await, format!("delete the volume claim {name}"))? {
-        tracing::info!(namespace, "{act}");
+    if was_written(api.delete(&name, &params).await, format!("delete the volume claim {name}"))? {
+        tracing::info!(namespace, "{action}");
         context
-            .event(cluster, severity, "VolumeDeleted", "DeleteVolume", act.to_string())
+            .event(cluster, severity, "VolumeDeleted", "DeleteVolume", action.to_string())
             .await;
     }
     Ok(())

@@ -19,7 +19,7 @@ use crate::{cluster::validate::Validated, hash};
 /// What a member reads. JSON is YAML.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct NodeFile<'a> {
+struct NodeConfig<'a> {
     cluster_id: &'a str,
     shard: u32,
     data_dir: &'static str,
@@ -37,7 +37,7 @@ struct NodeFile<'a> {
 }
 
 pub(super) fn build(validated: &Validated) -> ConfigMap {
-    let file = NodeFile {
+    let file = NodeConfig {
         cluster_id: &validated.cluster_id,
         shard: validated.shard,
         data_dir: DATA_DIR,
@@ -77,18 +77,18 @@ mod tests {
     /// After an upgrade of the operator a lost pod returns with this file and its old image, which ends at a key that it does not know. Leave
     /// a new key out unless the spec sets it, or pass it as a variable.
     #[test]
-    fn a_spec_that_asks_for_nothing_new_gives_a_file_that_the_previous_program_reads() {
-        let known = "clusterId shard dataDir listen healthListen metricsListen adminListen peerListen tlsDir tokenKeys heartbeatInterval \
+    fn default_config_has_only_keys_that_previous_release_reads() {
+        let supported = "clusterId shard dataDir listen healthListen metricsListen adminListen peerListen tlsDir tokenKeys heartbeatInterval \
                      electionTimeout maxBatch compressAbove logFormat";
         let built = build(&validate(&observed("{storage: {size: 1Gi}}"), &config()).unwrap());
         let file: BTreeMap<String, serde_json::Value> = serde_json::from_str(&built.data.unwrap()[CONFIG_FILE]).unwrap();
         for key in file.keys() {
-            assert!(known.split(' ').any(|known| known == key), "{key}");
+            assert!(supported.split(' ').any(|supported| supported == key), "{key}");
         }
     }
 
     #[test]
-    fn fractions_and_days_are_rewritten_for_earlier_members_and_other_texts_are_kept() {
+    fn only_fractions_and_days_are_rewritten_for_older_members() {
         let built = |replication: &str| {
             let spec = format!("{{storage: {{size: 1Gi}}, replication: {{{replication}}}}}");
             let validated = validate(&observed(&spec), &config()).unwrap();

@@ -12,7 +12,7 @@ use kvfleet_crds::{
 use serde_json::{Map, Value, json};
 
 /// What pods inherit: `podLabels` and `podAnnotations` take precedence.
-pub fn of_pods(spec: &KvClusterSpec) -> InheritedMetadata {
+pub fn for_pods(spec: &KvClusterSpec) -> InheritedMetadata {
     let mut inherited = spec.inherited_metadata.clone();
     inherited.labels.retain(|key, _| !spec.pod_labels.contains_key(key));
     inherited.annotations.retain(|key, _| !spec.pod_annotations.contains_key(key));
@@ -20,7 +20,7 @@ pub fn of_pods(spec: &KvClusterSpec) -> InheritedMetadata {
 }
 
 /// Replaces what the object has inherited so far.
-pub fn stamp(metadata: &mut ObjectMeta, inherited: &InheritedMetadata) {
+pub fn apply_to(metadata: &mut ObjectMeta, inherited: &InheritedMetadata) {
     let mut labels = metadata.labels.take().unwrap_or_default();
     let mut annotations = metadata.annotations.take().unwrap_or_default();
     let lists = [ANNOTATION_INHERITED_LABELS, ANNOTATION_INHERITED_ANNOTATIONS];
@@ -35,13 +35,13 @@ pub fn stamp(metadata: &mut ObjectMeta, inherited: &InheritedMetadata) {
 }
 
 /// Answers the new list of keys.
-fn replace(entries: &mut Labels, listed: &str, wanted: &Labels) -> String {
+fn replace(entries: &mut Labels, listed: &str, desired: &Labels) -> String {
     // The list can be edited by hand, and must not cost a claim the marks that say whose data it holds.
     for key in listed.split(',').filter(|key| !is_reserved(key)) {
         entries.remove(key);
     }
-    entries.extend(wanted.clone());
-    wanted.keys().map(String::as_str).collect::<Vec<_>>().join(",")
+    entries.extend(desired.clone());
+    desired.keys().map(String::as_str).collect::<Vec<_>>().join(",")
 }
 
 fn is_reserved(key: &str) -> bool {
@@ -50,28 +50,28 @@ fn is_reserved(key: &str) -> bool {
 
 /// The merge patch that stamps this very object; none if it is as wanted.
 pub fn patch(live: &ObjectMeta, inherited: &InheritedMetadata) -> Option<Value> {
-    let mut wanted = ObjectMeta {
+    let mut desired = ObjectMeta {
         labels: live.labels.clone(),
         annotations: live.annotations.clone(),
         ..ObjectMeta::default()
     };
-    stamp(&mut wanted, inherited);
-    let labels = changes(live.labels.as_ref(), wanted.labels.unwrap_or_default());
-    let annotations = changes(live.annotations.as_ref(), wanted.annotations.unwrap_or_default());
+    apply_to(&mut desired, inherited);
+    let labels = changes(live.labels.as_ref(), desired.labels.unwrap_or_default());
+    let annotations = changes(live.annotations.as_ref(), desired.annotations.unwrap_or_default());
     let differs = !labels.is_empty() || !annotations.is_empty();
     // Under its version: from a stale list of keys, one would stay behind unlisted.
     differs.then(|| json!({ "metadata": { "resourceVersion": live.resource_version, "labels": labels, "annotations": annotations } }))
 }
 
-fn changes(live: Option<&Labels>, mut wanted: Labels) -> Map<String, Value> {
+fn changes(live: Option<&Labels>, mut desired: Labels) -> Map<String, Value> {
     let mut changes = Map::new();
     for (key, value) in live.into_iter().flatten() {
-        let new = wanted.remove(key);
+        let new = desired.remove(key);
         if new.as_ref() != Some(value) {
             changes.insert(key.clone(), json!(new));
         }
     }
-    changes.extend(wanted.into_iter().map(|(key, value)| (key, Value::String(value))));
+    changes.extend(desired.into_iter().map(|(key, value)| (key, Value::String(value))));
     changes
 }
 
@@ -79,34 +79,34 @@ fn changes(live: Option<&Labels>, mut wanted: Labels) -> Map<String, Value> {
 mod tests {
     use super::*;
 
-    fn of<T: serde::de::DeserializeOwned>(value: Value) -> T {
+    fn from_json<T: serde::de::DeserializeOwned>(value: Value) -> T {
         serde_json::from_value(value).unwrap()
     }
 
     #[test]
-    fn only_what_was_inherited_is_taken_off() {
-        let mut live: ObjectMeta = of(json!({"resourceVersion": "7", "labels": {"theirs": "x"}}));
-        let first = of(json!({"labels": {"team": "a", "cost": "1"}, "annotations": {"note": "n"}}));
-        stamp(&mut live, &first);
+    fn only_inherited_keys_are_removed() {
+        let mut live: ObjectMeta = from_json(json!({"resourceVersion": "7", "labels": {"theirs": "x"}}));
+        let first = from_json(json!({"labels": {"team": "a", "cost": "1"}, "annotations": {"note": "n"}}));
+        apply_to(&mut live, &first);
         assert_eq!(patch(&live, &first), None);
         let expected = json!({"metadata": {
             "resourceVersion": "7",
             "labels": {"team": "b", "cost": null},
             "annotations": {"note": null, ANNOTATION_INHERITED_LABELS: "team", ANNOTATION_INHERITED_ANNOTATIONS: null},
         }});
-        assert_eq!(patch(&live, &of(json!({"labels": {"team": "b"}}))), Some(expected));
+        assert_eq!(patch(&live, &from_json(json!({"labels": {"team": "b"}}))), Some(expected));
     }
 
     #[test]
-    fn a_forged_list_takes_no_mark_off_a_claim() {
-        let marks =
+    fn forged_key_list_removes_no_reserved_key() {
+        let reserved =
             json!({"labels": {"kvfleet.dev/cluster-id": "1", LABEL_INSTANCE: "prod"}, "annotations": {"kvfleet.dev/formed": "true"}});
-        let mut live: ObjectMeta = of(marks.clone());
-        live.annotations.as_mut().unwrap().extend(of::<Labels>(json!({
+        let mut live: ObjectMeta = from_json(reserved.clone());
+        live.annotations.as_mut().unwrap().extend(from_json::<Labels>(json!({
             ANNOTATION_INHERITED_LABELS: "kvfleet.dev/cluster-id,app.kubernetes.io/instance",
             ANNOTATION_INHERITED_ANNOTATIONS: "kvfleet.dev/formed",
         })));
-        stamp(&mut live, &InheritedMetadata::default());
-        assert_eq!(live, of(marks));
+        apply_to(&mut live, &InheritedMetadata::default());
+        assert_eq!(live, from_json(reserved));
     }
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kvfleet_crds::names::Labels;
 
-use super::inherited::stamp;
+use super::inherited::apply_to;
 use crate::cluster::validate::Validated;
 
 /// The metadata of an object of the cluster.
@@ -15,7 +15,7 @@ pub(super) fn metadata(validated: &Validated, name: String, labels: Labels) -> O
         owner_references: Some(vec![validated.owner.clone()]),
         ..ObjectMeta::default()
     };
-    stamp(&mut metadata, &validated.spec.inherited_metadata);
+    apply_to(&mut metadata, &validated.spec.inherited_metadata);
     metadata
 }
 

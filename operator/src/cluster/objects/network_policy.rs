@@ -12,7 +12,7 @@ use k8s_openapi::{
 use kvfleet_crds::{
     KvClusterSpec,
     cluster::{FromNamespaces, Otlp, ServiceType},
-    names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, labelled},
+    names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, with_label},
 };
 
 use super::metadata::{matching, metadata};
@@ -21,23 +21,23 @@ use crate::cluster::validate::Validated;
 /// The label that Kubernetes gives every namespace.
 const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
 /// The data port too: a member forwards requests for the tenants of another shard.
-const BETWEEN_MEMBERS: [u16; 3] = [PORT_PEER, PORT_ADMIN, PORT_DATA];
+const MEMBER_PORTS: [u16; 3] = [PORT_PEER, PORT_ADMIN, PORT_DATA];
 /// OpenShift's DNS pods listen on the second.
-const DNS: [u16; 2] = [53, 5353];
+const DNS_PORTS: [u16; 2] = [53, 5353];
 
 pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
-    let (names, wanted) = (&validated.names, &validated.spec.network_policy);
-    if !wanted.enabled {
+    let (names, policy) = (&validated.names, &validated.spec.network_policy);
+    if !policy.enabled {
         return None;
     }
     let members = vec![pods(matching(names.selector()))];
     let operator = NetworkPolicyPeer {
-        namespace_selector: Some(matching(labelled(Labels::new(), LABEL_NAMESPACE, &validated.operator_namespace))),
-        ..pods(matching(labelled(Labels::new(), LABEL_APPLICATION, MANAGER)))
+        namespace_selector: Some(matching(with_label(Labels::new(), LABEL_NAMESPACE, &validated.operator_namespace))),
+        ..pods(matching(with_label(Labels::new(), LABEL_APPLICATION, MANAGER)))
     };
-    let scrapers = match wanted.metrics_from.is_empty() {
+    let scrapers = match policy.metrics_from.is_empty() {
         true => vec![pods(LabelSelector::default())],
-        false => wanted.metrics_from.clone(),
+        false => policy.metrics_from.clone(),
     };
     let ingress = |from, numbers: &[u16]| NetworkPolicyIngressRule {
         from,
@@ -46,12 +46,12 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     let egress = [
         NetworkPolicyEgressRule {
             to: Some(members.clone()),
-            ports: Some(ports("TCP", &BETWEEN_MEMBERS)),
+            ports: Some(ports("TCP", &MEMBER_PORTS)),
         },
         // To any address: a resolver may be a pod of any namespace, or a cache on the node.
         NetworkPolicyEgressRule {
             to: None,
-            ports: Some([ports("UDP", &DNS), ports("TCP", &DNS)].concat()),
+            ports: Some([ports("UDP", &DNS_PORTS), ports("TCP", &DNS_PORTS)].concat()),
         },
     ];
     let collector = validated
@@ -60,7 +60,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
         .as_ref()
         .and_then(Otlp::port)
         .map(|port| NetworkPolicyEgressRule {
-            to: Some(wanted.otlp_to.clone()).filter(|peers| !peers.is_empty()),
+            to: Some(policy.otlp_to.clone()).filter(|peers| !peers.is_empty()),
             ports: Some(ports("TCP", &[port])),
         });
     Some(NetworkPolicy {
@@ -71,7 +71,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
             ingress: Some(vec![
                 ingress(clients(&validated.spec), &[PORT_DATA]),
                 ingress(Some(scrapers), &[PORT_METRICS]),
-                ingress(Some(members), &BETWEEN_MEMBERS),
+                ingress(Some(members), &MEMBER_PORTS),
                 ingress(Some(vec![operator]), &[PORT_ADMIN]),
             ]),
             egress: Some(egress.into_iter().chain(collector).collect()),

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_endpoint_adds_one_setting_and_opens_its_port() {
+    fn plain_endpoint_adds_one_setting_and_opens_its_port() {
         let (mut file, pod, egress) = built("");
         assert_eq!(egress.as_array().unwrap().len(), 2);
         let (with_file, with_pod, with_egress) = built("otlp: {endpoint: 'http://collector.monitoring:4318'}");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_mounted_where_the_members_file_names_them() {
+    fn secrets_are_mounted_at_configured_paths() {
         let (file, pod, egress) = built(
             "otlp: {endpoint: 'https://[fd00::1]:443/otlp', caSecretName: trust, headersSecretName: auth}, \
              networkPolicy: {otlpTo: [{ipBlock: {cidr: 'fd00::/64'}}]}",
@@ -113,7 +113,7 @@ mod tests {
             assert_eq!(file[setting], path.join("/"));
             assert_eq!((&source["secretName"], &source["optional"]), (&json!(secret), &json!(true)));
         }
-        let wanted = json!({"to": [{"ipBlock": {"cidr": "fd00::/64"}}], "ports": [{"port": 443, "protocol": "TCP"}]});
-        assert_eq!(egress[2], wanted);
+        let expected = json!({"to": [{"ipBlock": {"cidr": "fd00::/64"}}], "ports": [{"port": 443, "protocol": "TCP"}]});
+        assert_eq!(egress[2], expected);
     }
 }

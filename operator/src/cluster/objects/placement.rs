@@ -36,8 +36,8 @@ pub(super) fn affinity(validated: &Validated) -> Affinity {
             });
         }
         Spread::Required => {
-            let apart = affinity.pod_anti_affinity.get_or_insert_default();
-            let terms = apart.required_during_scheduling_ignored_during_execution.get_or_insert_default();
+            let anti_affinity = affinity.pod_anti_affinity.get_or_insert_default();
+            let terms = anti_affinity.required_during_scheduling_ignored_during_execution.get_or_insert_default();
             terms.push(same_host);
         }
     }

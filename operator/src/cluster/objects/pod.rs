@@ -18,8 +18,8 @@ use super::{
 };
 use crate::cluster::{
     observe::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE},
-    shape::{resources, spec_hash},
-    spelling,
+    spec_hash::{resources, spec_hash},
+    notation,
     validate::Validated,
 };
 
@@ -32,14 +32,14 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     let mut annotations = spec.pod_annotations.clone();
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), spec_hash(spec, &validated.image));
     annotations.insert(ANNOTATION_IMAGE.to_owned(), validated.image.clone());
-    annotations.extend(spelling::record(spec).map(|amounts| (ANNOTATION_AMOUNTS.to_owned(), amounts)));
+    annotations.extend(notation::record(spec).map(|amounts| (ANNOTATION_AMOUNTS.to_owned(), amounts)));
     let account = spec.service_account_name.clone();
     let mut metadata = ObjectMeta {
         labels: Some(labels),
         annotations: Some(annotations),
         ..ObjectMeta::default()
     };
-    inherited::stamp(&mut metadata, &inherited::of_pods(spec));
+    inherited::apply_to(&mut metadata, &inherited::for_pods(spec));
     PodTemplateSpec {
         metadata: Some(metadata),
         spec: Some(PodSpec {

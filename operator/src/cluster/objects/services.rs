@@ -7,7 +7,7 @@ use k8s_openapi::{
 use kvfleet_crds::{
     cluster::IpFamilyPolicy,
     names::{Labels, PORT_ADMIN, PORT_DATA, PORT_PEER},
-    spelling,
+    variant_name,
 };
 
 use super::metadata::metadata;
@@ -42,10 +42,10 @@ pub(super) fn client(validated: &Validated) -> Service {
     }
     built.metadata.labels.get_or_insert_default().extend(service.labels.clone());
     if let Some(spec) = &mut built.spec {
-        spec.type_ = Some(spelling(&service.type_));
+        spec.type_ = Some(variant_name(&service.type_));
         spec.load_balancer_class.clone_from(&service.load_balancer_class);
         spec.load_balancer_source_ranges = Some(service.load_balancer_source_ranges.clone()).filter(|ranges| !ranges.is_empty());
-        spec.external_traffic_policy = service.external_traffic_policy.as_ref().map(spelling);
+        spec.external_traffic_policy = service.external_traffic_policy.as_ref().map(variant_name);
     }
     built
 }
@@ -64,8 +64,8 @@ fn data(validated: &Validated, name: String, selector: Labels) -> Service {
             selector: Some(selector),
             ports: Some(vec![port("data", PORT_DATA, "http")]),
             // Always stated: left out, Kubernetes would keep the policy that the Service had.
-            ip_family_policy: Some(spelling(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
-            ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(spelling).collect()),
+            ip_family_policy: Some(variant_name(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
+            ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(variant_name).collect()),
             ..ServiceSpec::default()
         }),
         ..Service::default()

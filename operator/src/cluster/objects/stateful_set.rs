@@ -12,14 +12,14 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
 };
-use kvfleet_crds::names::{ClusterNames, LABEL_CLUSTER_ID, labelled};
+use kvfleet_crds::names::{ClusterNames, LABEL_CLUSTER_ID, with_label};
 
 use super::metadata::{matching, metadata};
 use crate::cluster::validate::Validated;
 
 pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> StatefulSet {
     let names = &validated.names;
-    let keep = || Some("Retain".to_owned());
+    let retain = || Some("Retain".to_owned());
     let has_volumes = !validated.spec.storage.is_in_memory();
     let metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
     StatefulSet {
@@ -36,8 +36,8 @@ pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> Statefu
                 rolling_update: None,
             }),
             persistent_volume_claim_retention_policy: has_volumes.then(|| StatefulSetPersistentVolumeClaimRetentionPolicy {
-                when_deleted: keep(),
-                when_scaled: keep(),
+                when_deleted: retain(),
+                when_scaled: retain(),
             }),
             revision_history_limit: Some(3),
             ..StatefulSetSpec::default()
@@ -49,7 +49,7 @@ pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> Statefu
 /// The claim says whose data it holds, and outlives everything else that does.
 fn claim(validated: &Validated) -> PersistentVolumeClaim {
     let storage = &validated.spec.storage;
-    let labels = labelled(
+    let labels = with_label(
         validated.names.shard_labels(validated.shard),
         LABEL_CLUSTER_ID,
         &validated.cluster_id,
@@ -66,7 +66,7 @@ fn claim(validated: &Validated) -> PersistentVolumeClaim {
             resources: Some(VolumeResourceRequirements {
                 requests: Some(BTreeMap::from([(
                     "storage".to_owned(),
-                    Quantity(kvfleet_units::quantity::text(validated.storage_bytes)),
+                    Quantity(kvfleet_units::quantity::format(validated.storage_bytes)),
                 )])),
                 limits: None,
             }),

@@ -8,11 +8,11 @@ use std::sync::LazyLock;
 use kvfleet_crds::{KvClusterSpec, cluster::Template};
 use serde_json::{Map, Value, json};
 
-use crate::cluster::shape::spec_hash;
+use crate::cluster::spec_hash::spec_hash;
 use crate::cluster::validate::Validated;
 
 /// The fields of a spec that a failed rollout does not take back. A new field is recorded unless it is named here.
-const NOT_OF_PODS: [&str; 13] = [
+const NON_POD_FIELDS: [&str; 13] = [
     "deletionProtection",
     "expiry",
     "inheritedMetadata",
@@ -40,7 +40,7 @@ fn fields(spec: &KvClusterSpec) -> Map<String, Value> {
 
 pub fn record(validated: &Validated) -> Template {
     let mut fields = fields(&validated.spec);
-    fields.retain(|name, value| !NOT_OF_PODS.contains(&name.as_str()) && DEFAULTS.get(name) != Some(value));
+    fields.retain(|name, value| !NON_POD_FIELDS.contains(&name.as_str()) && DEFAULTS.get(name) != Some(value));
     Template {
         hash: spec_hash(&validated.spec, &validated.image),
         image: validated.image.clone(),
@@ -55,7 +55,7 @@ pub fn restore(validated: &Validated, template: &Template) -> Option<Validated> 
     restored.extend(
         fields(&validated.spec)
             .into_iter()
-            .filter(|(name, _)| NOT_OF_PODS.contains(&name.as_str())),
+            .filter(|(name, _)| NON_POD_FIELDS.contains(&name.as_str())),
     );
     let restored = Validated {
         spec: serde_json::from_value(Value::Object(restored)).ok()?,
@@ -75,15 +75,15 @@ mod tests {
     };
 
     #[test]
-    fn the_fields_of_pods_are_put_back_and_no_others() {
-        let of = |fields: &str| validate(&observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}")), &config()).unwrap();
+    fn only_pod_fields_are_restored() {
+        let validated_with = |fields: &str| validate(&observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}")), &config()).unwrap();
         let pods = "nodeSelector: {disk: ssd}, replication: {maxBatch: 7}";
-        let mut good = record(&of(pods));
-        let edited = of("replicas: 5, image: {tag: nope}, priorityClassName: nope");
+        let mut good = record(&validated_with(pods));
+        let edited = validated_with("replicas: 5, image: {tag: nope}, priorityClassName: nope");
         let restored = restore(&edited, &good).unwrap();
-        assert_eq!(restored.spec, of(&format!("replicas: 5, {pods}")).spec);
+        assert_eq!(restored.spec, validated_with(&format!("replicas: 5, {pods}")).spec);
         assert_eq!(restored.image, "example.org/kvnode:1.0.0");
-        assert_eq!(record(&of("replicas: 5")).fields, "{}");
+        assert_eq!(record(&validated_with("replicas: 5")).fields, "{}");
         good.fields = "{}".to_owned();
         assert!(restore(&edited, &good).is_none());
     }

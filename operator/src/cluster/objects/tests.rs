@@ -43,15 +43,15 @@ fn a_cluster_with_everything_set() {
 }
 
 #[test]
-fn the_members_are_told_how_long_to_keep_tombstones() {
-    let kept = |spec| validated(spec).settings.tombstone_retention_ms;
-    assert_eq!(kept(SMALL), kvfleet_api::admin::Settings::default().tombstone_retention_ms);
-    assert_eq!(kept("{storage: {size: 1Gi}, expiry: {tombstoneRetention: 48h}}"), 48 * 3_600_000);
+fn tombstone_retention_is_passed_to_members() {
+    let retention = |spec| validated(spec).settings.tombstone_retention_ms;
+    assert_eq!(retention(SMALL), kvfleet_api::admin::Settings::default().tombstone_retention_ms);
+    assert_eq!(retention("{storage: {size: 1Gi}, expiry: {tombstoneRetention: 48h}}"), 48 * 3_600_000);
 }
 
 #[test]
-fn a_pod_is_outdated_only_by_what_shapes_it() {
-    let plain = hash(SMALL);
+fn only_pod_fields_change_the_spec_hash() {
+    let base = hash(SMALL);
     for same in [
         "{storage: {size: 1Gi}, logging: {level: debug}}",
         "{storage: {size: 1Gi}, limits: {scanItems: 7}}",
@@ -61,7 +61,7 @@ fn a_pod_is_outdated_only_by_what_shapes_it() {
         // Image unset and the same image named are equal.
         "{storage: {size: 1Gi}, image: {repository: example.org/kvnode, tag: 1.0.0}}",
     ] {
-        assert_eq!(hash(same), plain, "{same}");
+        assert_eq!(hash(same), base, "{same}");
     }
     for other in [
         "{storage: {size: 1Gi}, image: {tag: '2'}}",
@@ -71,53 +71,53 @@ fn a_pod_is_outdated_only_by_what_shapes_it() {
         "{storage: {size: 1Gi}, replication: {maxBatch: 5}}",
         "{storage: {size: 1Gi}, resources: {limits: {memory: 1Gi}}}",
     ] {
-        assert_ne!(hash(other), plain, "{other}");
+        assert_ne!(hash(other), base, "{other}");
     }
 }
 
 /// Pods that run this image, ready or not, under a status that records `recorded`.
-fn running(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> String {
-    let mut running = observed(spec);
-    running.status.shards = vec![ShardStatus {
+fn image_for(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> String {
+    let mut shard = observed(spec);
+    shard.status.shards = vec![ShardStatus {
         image: recorded.map(str::to_owned),
-        ..ShardStatus::of(0, Formation::Formed)
+        ..ShardStatus::new(0, Formation::Formed)
     }];
-    for member in &mut running.members {
+    for member in &mut shard.members {
         let mut pod = pod("h");
         (pod.image, pod.ready) = (Some(image.to_owned()), ready);
-        member.seen = Some(pod);
+        member.pod_info = Some(pod);
     }
-    validate(&running, &config()).unwrap().image
+    validate(&shard, &config()).unwrap().image
 }
 
 #[test]
-fn a_newer_operator_leaves_the_image_as_it_runs() {
+fn newer_operator_keeps_the_running_image() {
     let old = "example.org/kvnode:0.9.0";
-    assert_eq!(running(SMALL, None, old, true), old);
+    assert_eq!(image_for(SMALL, None, old, true), old);
     // Named, it is what is named.
     assert_eq!(
-        running("{storage: {size: 1Gi}, image: {tag: 1.0.0}}", Some(old), old, true),
+        image_for("{storage: {size: 1Gi}, image: {tag: 1.0.0}}", Some(old), old, true),
         "example.org/kvnode:1.0.0"
     );
     // The StatefulSet and its pods were deleted by hand: still no upgrade.
-    assert_eq!(running(SMALL, Some(old), "", false), old);
+    assert_eq!(image_for(SMALL, Some(old), "", false), old);
     // A mirror is named and no tag.
     let mirrored = "{storage: {size: 1Gi}, image: {repository: mine/kvnode}}";
-    assert_eq!(running(mirrored, None, "mine/kvnode:0.9.0", true), "mine/kvnode:0.9.0");
-    assert_eq!(running(mirrored, None, old, true), "mine/kvnode:1.0.0");
+    assert_eq!(image_for(mirrored, None, "mine/kvnode:0.9.0", true), "mine/kvnode:0.9.0");
+    assert_eq!(image_for(mirrored, None, old, true), "mine/kvnode:1.0.0");
 }
 
 /// The chart's tag was wrong at first, or the spec's was and is not set any more.
 #[test]
-fn an_image_that_never_came_up_is_not_kept() {
-    assert_eq!(running(SMALL, None, "example.org/kvnode:nope", false), "example.org/kvnode:1.0.0");
+fn image_that_never_became_ready_is_not_kept() {
+    assert_eq!(image_for(SMALL, None, "example.org/kvnode:nope", false), "example.org/kvnode:1.0.0");
     let old = "example.org/kvnode:0.9.0";
-    assert_eq!(running(SMALL, Some(old), "example.org/kvnode:nope", false), old);
+    assert_eq!(image_for(SMALL, Some(old), "example.org/kvnode:nope", false), old);
 }
 
 /// covers rows 38, 58
 #[test]
-fn data_in_memory_has_no_claim_and_counts_to_the_pod() {
+fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
     let built = |resources: &str| {
         let spec = build(&validated(&format!(
             "{{storage: {{size: 2Gi, engine: memory}}, resources: {resources}}}"
@@ -151,9 +151,9 @@ fn data_in_memory_has_no_claim_and_counts_to_the_pod() {
             .and_then(|mut requests| requests.remove("memory"))
             .map(|amount| amount.0)
     };
-    let both = Some((2560_u64 << 20).to_string());
-    assert_eq!(requested("{}"), both);
-    assert_eq!(requested("{requests: {cpu: 500m}}"), both);
+    let total = Some((2560_u64 << 20).to_string());
+    assert_eq!(requested("{}"), total);
+    assert_eq!(requested("{requests: {cpu: 500m}}"), total);
     assert_eq!(requested("{requests: {memory: 4Gi}}").as_deref(), Some("4Gi"));
     assert_eq!(requested("{limits: {memory: 4Gi}}"), None, "Kubernetes takes the limit");
 }

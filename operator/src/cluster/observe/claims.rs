@@ -13,7 +13,7 @@ use kvfleet_crds::{
 
 use super::{Claim, Observed};
 use crate::{
-    cluster::shard::{MOST_PODS, MOST_SHARDS, replicas},
+    cluster::shard::{MAX_PODS, MAX_SHARDS, replicas},
     error::Error,
 };
 
@@ -26,18 +26,18 @@ pub struct FormedClaim {
 
 /// The number of the pod that mounts the claim of this name; none for a claim that no pod of the cluster can ever mount.
 pub fn ordinal(names: &ClusterNames, claim: &str) -> Option<u32> {
-    (0..MOST_PODS).find(|ordinal| names.claim(names.shard(), *ordinal) == claim)
+    (0..MAX_PODS).find(|ordinal| names.claim(names.shard(), *ordinal) == claim)
 }
 
 /// The shard whose pod mounts the claim of this name.
 pub fn shard_of(names: &ClusterNames, claim: &str) -> Option<u32> {
-    (0..MOST_SHARDS).find(|shard| ordinal(&names.clone().in_shard(*shard), claim).is_some())
+    (0..MAX_SHARDS).find(|shard| ordinal(&names.clone().in_shard(*shard), claim).is_some())
 }
 
 /// Those that pods of the cluster mount, or would.
-pub fn named(names: &ClusterNames, claims: Vec<Claim>) -> Vec<Claim> {
-    let is_named = |claim: &Claim| ordinal(names, &claim.name_any()).is_some();
-    claims.into_iter().filter(is_named).collect()
+pub fn filter_by_name(names: &ClusterNames, claims: Vec<Claim>) -> Vec<Claim> {
+    let has_member_name = |claim: &Claim| ordinal(names, &claim.name_any()).is_some();
+    claims.into_iter().filter(has_member_name).collect()
 }
 
 /// The cluster whose data the claim holds.
@@ -55,19 +55,19 @@ pub fn is_formed(claim: &Claim) -> bool {
 ///
 /// # Errors
 /// [`Error::Halted`] with `ForeignVolumes` where they do not agree.
-pub fn identity(names: &ClusterNames, known: Option<&str>, claims: &[Claim], replicas: u32) -> Result<Option<String>, Error> {
-    let mut id = known.map(str::to_owned);
-    let (wanted, others): (Vec<&Claim>, Vec<&Claim>) = claims
+pub fn infer_cluster_id(names: &ClusterNames, known_id: Option<&str>, claims: &[Claim], replicas: u32) -> Result<Option<String>, Error> {
+    let mut id = known_id.map(str::to_owned);
+    let (desired, others): (Vec<&Claim>, Vec<&Claim>) = claims
         .iter()
         .partition(|claim| ordinal(names, &claim.name_any()).is_some_and(|ordinal| ordinal < replicas));
-    let has_own = known.is_some() || wanted.iter().any(|claim| cluster_of(claim).is_some());
-    for claim in wanted
+    let has_own = known_id.is_some() || desired.iter().any(|claim| cluster_of(claim).is_some());
+    for claim in desired
         .into_iter()
         .chain(others.into_iter().filter(|claim| !has_own && is_formed(claim)))
     {
         match (cluster_of(claim), &id) {
-            (None, _) => return Err(foreign(claim, None)),
-            (Some(found), Some(known)) if found != known => return Err(foreign(claim, Some(known))),
+            (None, _) => return Err(foreign_error(claim, None)),
+            (Some(found), Some(known_id)) if found != known_id => return Err(foreign_error(claim, Some(known_id))),
             (Some(found), _) => id = Some(found.to_owned()),
         }
     }
@@ -75,7 +75,7 @@ pub fn identity(names: &ClusterNames, known: Option<&str>, claims: &[Claim], rep
 }
 
 /// How many pods the formed claims of a cluster need: all of them may be needed for a majority.
-pub fn places(names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
+pub fn required_pods(names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
     let formed = claims
         .iter()
         .filter(|claim| id.is_some() && cluster_of(claim) == id && is_formed(claim));
@@ -87,19 +87,19 @@ pub fn places(names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
 /// where there are none, the cluster is new and takes the object's uid, which is as unique, and the same however often this is asked.
 ///
 /// # Errors
-/// [`Error::Halted`] with `ForeignVolumes`; [`Error::Waits`].
+/// [`Error::Halted`] with `ForeignVolumes`; [`Error::Pending`].
 pub fn cluster_id(observed: &Observed) -> Result<String, Error> {
     let names = observed.names();
-    let known = observed.status.cluster_id.as_deref();
+    let known_id = observed.status.cluster_id.as_deref();
     let is_formed = observed.formation() == Formation::Formed;
     // What a group that runs would only grow into stops nothing but that: see `no_growth`.
-    let wanted = match is_formed {
+    let size = match is_formed {
         true => observed.size,
         false => replicas(&observed.cluster),
     };
-    let id = identity(&names, known, &observed.claims, wanted)?
+    let id = infer_cluster_id(&names, known_id, &observed.claims, size)?
         .or_else(|| observed.cluster.uid())
-        .ok_or_else(|| Error::Waits("the KvCluster has no uid yet".to_owned()))?;
+        .ok_or_else(|| Error::Pending("the KvCluster has no uid yet".to_owned()))?;
     let mounted = |claim: &&Claim| ordinal(&names, &claim.name_any()).is_some_and(|ordinal| ordinal < observed.size);
     match observed
         .claims
@@ -107,24 +107,24 @@ pub fn cluster_id(observed: &Observed) -> Result<String, Error> {
         .filter(mounted)
         .find(|claim| cluster_of(claim) != Some(id.as_str()))
     {
-        Some(claim) => Err(foreign(claim, Some(&id))),
+        Some(claim) => Err(foreign_error(claim, Some(&id))),
         None => Ok(id),
     }
 }
 
 /// Why a group that runs must not get more pods: for people. The claim of a pod to come is another owner's.
-pub fn no_growth(observed: &Observed) -> Option<String> {
+pub fn scale_up_blocker(observed: &Observed) -> Option<String> {
     if observed.formation() != Formation::Formed {
         return None;
     }
     let names = observed.names();
     let id = observed.status.cluster_id.as_deref();
-    let to_come = observed.size..replicas(&observed.cluster);
-    let stranger = observed.claims.iter().find(|claim| {
+    let new_ordinals = observed.size..replicas(&observed.cluster);
+    let foreign_claim = observed.claims.iter().find(|claim| {
         let ordinal = ordinal(&names, &claim.name_any());
-        ordinal.is_some_and(|ordinal| to_come.contains(&ordinal)) && cluster_of(claim) != id
+        ordinal.is_some_and(|ordinal| new_ordinals.contains(&ordinal)) && cluster_of(claim) != id
     })?;
-    let owner = cluster_of(stranger).map_or_else(
+    let owner = cluster_of(foreign_claim).map_or_else(
         || "belongs to no kvfleet cluster".to_owned(),
         |other| format!("belongs to cluster {other}"),
     );
@@ -132,8 +132,8 @@ pub fn no_growth(observed: &Observed) -> Option<String> {
         "the cluster keeps {} pods and does not grow to {}: the volume claim {} {owner}, and a new pod would write into it. Move its data to \
          a claim of another name, or set spec.replicas back",
         observed.size,
-        to_come.end,
-        stranger.name_any()
+        new_ordinals.end,
+        foreign_claim.name_any()
     ))
 }
 
@@ -154,17 +154,17 @@ pub fn formed(observed: &Observed) -> Vec<FormedClaim> {
 }
 
 /// The data may be anything and any owner's, so the way out leaves it where it is.
-fn foreign(claim: &Claim, known: Option<&str>) -> Error {
+fn foreign_error(claim: &Claim, known_id: Option<&str>) -> Error {
     let name = claim.name_any();
-    let message = match (cluster_of(claim), known) {
+    let message = match (cluster_of(claim), known_id) {
         (None, _) => format!(
             "the volume claim {name} exists and belongs to no kvfleet cluster: name the KvCluster differently, or move the data of that claim to one \
              of another name"
         ),
-        (Some(found), known) => format!(
+        (Some(found), known_id) => format!(
             "the volume claim {name} belongs to cluster {found}, not to {}: name the KvCluster differently; if the label {LABEL_CLUSTER_ID} was \
              edited, put it right",
-            known.unwrap_or("this one")
+            known_id.unwrap_or("this one")
         ),
     };
     Error::Halted {

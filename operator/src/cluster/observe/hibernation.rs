@@ -1,6 +1,6 @@
 //! Where a shard is between running and hibernated.
 //!
-//! In: the spec, the pods, and the conditions before. Out: a [`Phase`]. Absent: any change of the group. To Raft a hibernation is a clean
+//! In: the spec, the pods, and the conditions before. Out: a [`HibernationPhase`]. Absent: any change of the group. To Raft a hibernation is a clean
 //! shutdown of all members, so there is nothing to record and nothing to form again.
 
 use kube::ResourceExt;
@@ -12,25 +12,25 @@ use kvfleet_crds::{
 use super::{Claim, Observed, claims::ordinal, pod_state::PodState};
 
 /// Members that are not ready so many seconds after they were woken are missing like any other.
-const WAKING: i64 = 120;
+const WAKE_TIMEOUT_SECONDS: i64 = 120;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum HibernationPhase {
     /// The members run on: this claim is being deleted or has lost its volume, and only its pod keeps the data.
-    Held(String),
+    Blocked(String),
     Stopping,
-    Asleep,
+    Hibernated,
     Waking,
 }
 
 /// None for a shard that is simply running.
-pub fn phase(observed: &Observed) -> Option<Phase> {
+pub fn phase(observed: &Observed) -> Option<HibernationPhase> {
     let maintenance = &observed.cluster.spec.maintenance;
-    let pods = || observed.members.iter().filter_map(|member| member.seen.as_ref());
-    let said = |type_, reason: Reason| find(&observed.status.conditions, type_).filter(|condition| condition.reason == reason.as_str());
-    let was_asleep = said(ConditionType::AVAILABLE, Reason::HIBERNATED).is_some();
+    let pods = || observed.members.iter().filter_map(|member| member.pod_info.as_ref());
+    let with_reason = |type_, reason: Reason| find(&observed.status.conditions, type_).filter(|condition| condition.reason == reason.as_str());
+    let was_hibernated = with_reason(ConditionType::AVAILABLE, Reason::HIBERNATED).is_some();
     let is_empty = pods().next().is_none();
-    if maintenance.paused && !(was_asleep && is_empty) {
+    if maintenance.paused && !(was_hibernated && is_empty) {
         return None;
     }
     if maintenance.hibernated || maintenance.paused {
@@ -39,19 +39,19 @@ pub fn phase(observed: &Observed) -> Option<Phase> {
             .iter()
             .find(|claim| claim.metadata.deletion_timestamp.is_some() || (is_lost(claim) && is_in_use(observed, claim)));
         return Some(match deleted {
-            Some(claim) if pods().any(|pod| !pod.deleting) => Phase::Held(claim.name_any()),
-            _ if is_empty => Phase::Asleep,
-            _ => Phase::Stopping,
+            Some(claim) if pods().any(|pod| !pod.deleting) => HibernationPhase::Blocked(claim.name_any()),
+            _ if is_empty => HibernationPhase::Hibernated,
+            _ => HibernationPhase::Stopping,
         });
     }
-    let waking = said(ConditionType::PROGRESSING, Reason::WAKING);
-    let is_early = waking.is_some_and(|since| observed.now.as_second() - since.last_transition_time.0.as_second() < WAKING);
-    (was_asleep || is_early).then_some(Phase::Waking)
+    let waking = with_reason(ConditionType::PROGRESSING, Reason::WAKING);
+    let is_early = waking.is_some_and(|since| observed.now.as_second() - since.last_transition_time.0.as_second() < WAKE_TIMEOUT_SECONDS);
+    (was_hibernated || is_early).then_some(HibernationPhase::Waking)
 }
 
 /// Whether the shard is to have no pods.
 pub fn is_stopped(observed: &Observed) -> bool {
-    observed.cluster.spec.maintenance.hibernated && !matches!(phase(observed), Some(Phase::Held(_)))
+    observed.cluster.spec.maintenance.hibernated && !matches!(phase(observed), Some(HibernationPhase::Blocked(_)))
 }
 
 /// The claims that members need in order to wake with their data, and that are deleted or lost.
@@ -75,7 +75,7 @@ fn is_lost(claim: &Claim) -> bool {
 }
 
 fn is_in_use(observed: &Observed, claim: &Claim) -> bool {
-    let place = ordinal(&observed.names(), &claim.name_any());
-    let pod = place.and_then(|place| observed.members.get(place as usize)?.seen.as_ref());
+    let index = ordinal(&observed.names(), &claim.name_any());
+    let pod = index.and_then(|index| observed.members.get(index as usize)?.pod_info.as_ref());
     pod.is_some_and(|pod| matches!(pod.state, PodState::Running) && !pod.deleting)
 }

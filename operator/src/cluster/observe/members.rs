@@ -1,38 +1,38 @@
 //! The members by their own words: what one says of itself, and what all say of their group.
 //!
-//! In: the way to the members and their pods' addresses, then the reports. Out: a report or [`Unheard`]; who leads, who belongs to the
+//! In: the way to the members and their pods' addresses, then the reports. Out: a report or [`PollError`]; who leads, who belongs to the
 //! group. Absent: any conclusion from silence.
 
 use std::{net::SocketAddr, time::Duration};
 
-use kvfleet_api::admin::{MemberReport, MemberStanding, MemberState, Role};
+use kvfleet_api::admin::{MemberReport, MemberInfo, MemberState, Role};
 use kvfleet_client::admin::{self, AdminClient};
 
-use super::{Member, Observed, Unheard};
+use super::{Member, Observed, PollError};
 use crate::error::chain;
 
 /// A member that is alive answers within this; one that is not must not hold up the role label.
-const ANSWER: Duration = Duration::from_millis(1_500);
+const POLL_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Asks one member.
 ///
 /// # Errors
 /// Why there is no answer.
-pub async fn ask(way: Result<&AdminClient, &str>, pod: &str, address: Option<SocketAddr>) -> Result<MemberReport, Unheard> {
+pub async fn poll(client: Result<&AdminClient, &str>, pod: &str, address: Option<SocketAddr>) -> Result<MemberReport, PollError> {
     let Some(address) = address else {
-        return Err(Unheard::Silent("its pod is not there or has no address".to_owned()));
+        return Err(PollError::NoResponse("its pod is not there or has no address".to_owned()));
     };
-    let admin = way.map_err(|why| Unheard::NotAsked(why.to_owned()))?;
-    let unheard = match tokio::time::timeout(ANSWER, admin.members(address)).await {
+    let admin = client.map_err(|cause| PollError::NotPolled(cause.to_owned()))?;
+    let poll_error = match tokio::time::timeout(POLL_TIMEOUT, admin.members(address)).await {
         // The address may have passed to another pod of the same cluster since.
         Ok(Ok(report)) if report.name == pod => return Ok(report),
-        Ok(Ok(report)) => Unheard::Silent(format!("{} answers at its address", report.name)),
-        Ok(Err(error @ admin::Error::Tls(_))) => Unheard::NotAsked(chain(&error)),
-        Ok(Err(error)) => Unheard::Silent(chain(&error)),
-        Err(_) => Unheard::Silent(format!("no answer within {} ms", ANSWER.as_millis())),
+        Ok(Ok(report)) => PollError::NoResponse(format!("{} answers at its address", report.name)),
+        Ok(Err(error @ admin::Error::Tls(_))) => PollError::NotPolled(chain(&error)),
+        Ok(Err(error)) => PollError::NoResponse(chain(&error)),
+        Err(_) => PollError::NoResponse(format!("no answer within {} ms", POLL_TIMEOUT.as_millis())),
     };
-    tracing::debug!(pod, %address, ?unheard, "the member is not heard");
-    Err(unheard)
+    tracing::debug!(pod, %address, ?poll_error, "the member is not heard");
+    Err(poll_error)
 }
 
 /// The member that leads, and its term: it says so, or its own answer is late and most of those that answer name it. Of two, the one of the
@@ -42,11 +42,11 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
         let reports = observed.members.iter().filter_map(|member| Some((member, member.report.as_ref()?)));
         reports.filter(|(_, report)| report.state == MemberState::Member)
     };
-    let claims = reports().filter_map(|(member, report)| (report.role == Some(Role::Primary)).then_some((member, report.term)));
-    let named = reports().filter_map(|(_, report)| {
+    let self_reported = reports().filter_map(|(member, report)| (report.role == Some(Role::Primary)).then_some((member, report.term)));
+    let by_majority = reports().filter_map(|(_, report)| {
         let leader = report.leader.as_ref()?;
         let votes =
-            reports().filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|named| named.id == leader.id));
+            reports().filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|by_majority| by_majority.id == leader.id));
         // One that answers speaks for itself.
         let member = observed
             .members
@@ -54,7 +54,7 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
             .find(|member| member.pod == leader.name && member.report.is_none())?;
         (votes.count() * 2 > reports().count()).then_some((member, report.term))
     });
-    named.chain(claims).max_by_key(|(_, term)| *term)
+    by_majority.chain(self_reported).max_by_key(|(_, term)| *term)
 }
 
 /// The version that all members that answer run.
@@ -65,25 +65,25 @@ pub fn version(observed: &Observed) -> Option<String> {
 }
 
 /// Whether no member answered.
-pub fn all_silent(observed: &Observed) -> bool {
+pub fn none_responded(observed: &Observed) -> bool {
     observed.members.iter().all(|member| member.report.is_none())
 }
 
 /// The members as the leader names them or, without one, as the most advanced of those that answer does.
-pub fn named(observed: &Observed) -> Option<&[MemberStanding]> {
-    let led = primary(observed).and_then(|(leader, _)| leader.report.as_ref());
-    let told = || {
+pub fn membership(observed: &Observed) -> Option<&[MemberInfo]> {
+    let from_leader = primary(observed).and_then(|(leader, _)| leader.report.as_ref());
+    let most_advanced = || {
         let reports = observed.members.iter().filter_map(|member| member.report.as_ref());
         reports
             .filter(|report| report.state == MemberState::Member)
             .max_by_key(|report| (report.term, report.last_log_index))
     };
-    let members = led.or_else(told)?.members.as_slice();
+    let members = from_leader.or_else(most_advanced)?.members.as_slice();
     (!members.is_empty()).then_some(members)
 }
 
 /// Whether the leader knows a higher level and has found nothing yet that holds it.
-pub fn is_raising(observed: &Observed) -> bool {
+pub fn is_level_raise_pending(observed: &Observed) -> bool {
     let leader = primary(observed).and_then(|(leader, _)| leader.report.as_ref());
     leader
         .is_some_and(|leader| leader.level.is_some_and(|level| level < leader.supported_levels.highest) && leader.level_held_by.is_empty())

@@ -1,7 +1,7 @@
 //! Silent members whose pod is on a node that no longer exists. Kubernetes removes such a pod only after 40 to 60 s (docs/adr/0029).
 //!
 //! In: the members as seen, and one uncached read every 5 s for the node of each that is silent. Out: the pods whose node has been missing
-//! for [`GONE_AFTER`]. Absent: what is to be done.
+//! for [`NODE_GRACE_PERIOD`]. Absent: what is to be done.
 
 use std::{
     collections::BTreeMap,
@@ -12,22 +12,22 @@ use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kvfleet_crds::cluster::Formation;
 
-use super::{Heard, Member, Observed};
+use super::{PollResult, Member, Observed};
 use crate::{
     error::{Error, chain},
     runtime::context::Context,
 };
 
 /// A kubelet that registers again, or a person who replaces a Node object, has this long.
-pub const GONE_AFTER: Duration = Duration::from_secs(10);
-const ASK_AGAIN: Duration = Duration::from_secs(5);
+pub const NODE_GRACE_PERIOD: Duration = Duration::from_secs(10);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The last answer about the node of each silent member.
 #[derive(Default)]
-pub struct MissingNodes(BTreeMap<String, Answer>);
+pub struct MissingNodes(BTreeMap<String, NodeCheck>);
 
 #[derive(Clone, Copy)]
-struct Answer {
+struct NodeCheck {
     at: Instant,
     /// The first of the answers in a row that did not find it.
     missing_since: Option<Instant>,
@@ -35,43 +35,43 @@ struct Answer {
 
 impl MissingNodes {
     /// The pods whose node is gone, and that node.
-    pub async fn look(&mut self, context: &Context, observed: &Observed) -> BTreeMap<String, String> {
-        let is_asked = context.caches.sees_nodes() && observed.formation() == Formation::Formed;
-        let silent = observed.members.iter().filter(|_| is_asked).filter_map(silent_on);
-        let silent: Vec<(&str, &str)> = silent.collect();
-        self.0.retain(|known, _| silent.iter().any(|(_, node)| node == known));
-        let mut gone = BTreeMap::new();
-        for (pod, node) in silent {
-            if self.0.get(node).is_none_or(|answer| answer.at.elapsed() >= ASK_AGAIN) {
+    pub async fn find(&mut self, context: &Context, observed: &Observed) -> BTreeMap<String, String> {
+        let should_check = context.caches.watches_nodes() && observed.formation() == Formation::Formed;
+        let unresponsive = observed.members.iter().filter(|_| should_check).filter_map(unresponsive_node);
+        let unresponsive: Vec<(&str, &str)> = unresponsive.collect();
+        self.0.retain(|cached, _| unresponsive.iter().any(|(_, node)| node == cached));
+        let mut deleted = BTreeMap::new();
+        for (pod, node) in unresponsive {
+            if self.0.get(node).is_none_or(|check| check.at.elapsed() >= RECHECK_INTERVAL) {
                 let is_missing = is_missing(context, node).await.unwrap_or_else(|error| {
                     tracing::debug!(pod, error = %chain(&error), "it is not known whether its node exists");
                     false
                 });
-                self.note(node, is_missing, Instant::now());
+                self.record(node, is_missing, Instant::now());
             }
-            if self.is_gone(node, Instant::now()) {
-                gone.insert(pod.to_owned(), node.to_owned());
+            if self.is_deleted(node, Instant::now()) {
+                deleted.insert(pod.to_owned(), node.to_owned());
             }
         }
-        gone
+        deleted
     }
 
-    fn note(&mut self, node: &str, is_missing: bool, at: Instant) {
-        let before = self.0.get(node).and_then(|answer| answer.missing_since);
-        let missing_since = is_missing.then(|| before.unwrap_or(at));
-        self.0.insert(node.to_owned(), Answer { at, missing_since });
+    fn record(&mut self, node: &str, is_missing: bool, at: Instant) {
+        let previous = self.0.get(node).and_then(|check| check.missing_since);
+        let missing_since = is_missing.then(|| previous.unwrap_or(at));
+        self.0.insert(node.to_owned(), NodeCheck { at, missing_since });
     }
 
-    fn is_gone(&self, node: &str, now: Instant) -> bool {
-        let since = self.0.get(node).and_then(|answer| answer.missing_since);
-        since.is_some_and(|since| now.duration_since(since) >= GONE_AFTER)
+    fn is_deleted(&self, node: &str, now: Instant) -> bool {
+        let since = self.0.get(node).and_then(|check| check.missing_since);
+        since.is_some_and(|since| now.duration_since(since) >= NODE_GRACE_PERIOD)
     }
 }
 
 /// The pod and the node of a member that does not answer. To delete a pod by force a second time would not remove it.
-fn silent_on(member: &Member) -> Option<(&str, &str)> {
-    let node = member.seen.as_ref().filter(|pod| !pod.force_deleted)?.node.as_deref()?;
-    matches!(member.heard(), Heard::Silent(_)).then_some((member.pod.as_str(), node))
+fn unresponsive_node(member: &Member) -> Option<(&str, &str)> {
+    let node = member.pod_info.as_ref().filter(|pod| !pod.force_deleted)?.node.as_deref()?;
+    matches!(member.poll_result(), PollResult::NoResponse(_)).then_some((member.pod.as_str(), node))
 }
 
 /// Whether the API server itself says that there is no Node of this name.
@@ -90,20 +90,20 @@ mod tests {
     use crate::cluster::fixtures::pod;
 
     #[test]
-    fn a_pod_that_a_finalizer_keeps_is_deleted_once() {
-        let (mut member, mut seen) = (Member::empty("p".to_owned()), pod("h"));
-        (seen.node, seen.deleting) = (Some("n".to_owned()), true);
-        member.seen = Some(seen.clone());
-        assert_eq!(silent_on(&member), Some(("p", "n")));
-        seen.force_deleted = true;
-        member.seen = Some(seen);
-        assert_eq!(silent_on(&member), None);
+    fn force_deleted_pod_is_not_reported_again() {
+        let (mut member, mut info) = (Member::empty("p".to_owned()), pod("h"));
+        (info.node, info.deleting) = (Some("n".to_owned()), true);
+        member.pod_info = Some(info.clone());
+        assert_eq!(unresponsive_node(&member), Some(("p", "n")));
+        info.force_deleted = true;
+        member.pod_info = Some(info);
+        assert_eq!(unresponsive_node(&member), None);
     }
 
     #[test]
-    fn a_node_is_gone_after_ten_seconds_in_which_it_was_never_found() {
-        let (mut nodes, begun) = (MissingNodes::default(), Instant::now());
-        for (second, is_missing, is_gone) in [
+    fn node_is_deleted_after_ten_seconds_of_continuous_absence() {
+        let (mut nodes, start) = (MissingNodes::default(), Instant::now());
+        for (second, is_missing, is_deleted) in [
             (0, true, false),
             (5, false, false),
             (10, true, false),
@@ -111,9 +111,9 @@ mod tests {
             (20, true, true),
             (25, false, false),
         ] {
-            let now = begun + Duration::from_secs(second);
-            nodes.note("a", is_missing, now);
-            assert_eq!((nodes.is_gone("a", now), nodes.is_gone("b", now)), (is_gone, false), "{second} s");
+            let now = start + Duration::from_secs(second);
+            nodes.record("a", is_missing, now);
+            assert_eq!((nodes.is_deleted("a", now), nodes.is_deleted("b", now)), (is_deleted, false), "{second} s");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What nodes and PersistentVolumes mean for the members: who is on a cordoned node, and whose volume went with its node.
 //!
-//! In: the pods and claims as seen, and a few uncached reads for a pod that cannot be scheduled or whose claim is not seen. Out: [`Surroundings`]. What cannot be
+//! In: the pods and claims as seen, and a few uncached reads for a pod that cannot be scheduled or whose claim is not seen. Out: [`InfraState`]. What cannot be
 //! read, for lack of a right or otherwise, is no loss. Absent: nodes that are only not ready: they may come back with their disks.
 
 use std::time::{Duration, Instant};
@@ -9,11 +9,11 @@ use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, PersistentVolume
 use kube::{Api, ResourceExt, api::ListParams};
 use kvfleet_crds::{
     cluster::Formation,
-    names::{ClusterNames, LABEL_CLUSTER_ID, labelled},
+    names::{ClusterNames, LABEL_CLUSTER_ID, with_label},
 };
 
 use super::{
-    Member, Observed, Surroundings,
+    Member, Observed, InfraState,
     labels::command_to_restore,
     missing_nodes::{MissingNodes, is_missing},
     pod_state::PodState,
@@ -24,84 +24,84 @@ use crate::{
 };
 
 /// How long the answers about unschedulable pods and unseen claims are used.
-const FRESH: Duration = Duration::from_secs(5);
+const CACHE_TTL: Duration = Duration::from_secs(5);
 const HOSTNAME: &str = "kubernetes.io/hostname";
 /// On a claim: the node for which the scheduler had it provisioned.
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 /// What is remembered between two looks.
 #[derive(Default)]
-pub struct Remembered {
+pub struct InfraTracker {
     /// When it was last asked, the versions of the pods and the uids of the claims at that time, and the answers.
-    asked: Option<(Instant, Vec<Option<String>>, Surroundings)>,
+    cached: Option<(Instant, Vec<Option<String>>, InfraState)>,
     missing: MissingNodes,
     /// After a failed resize: when to try again, and the refusal if it was one.
     pub resize: Option<(Instant, Option<String>)>,
     /// The generation of the spec at that failure: an edit is tried at once.
     pub generation: Option<i64>,
     /// Before this, leadership is not moved off a cordoned node again.
-    pub next_handover: Option<Instant>,
+    pub next_transfer: Option<Instant>,
     /// Whether the operator itself has deleted the StatefulSet, and has yet to create it again.
-    pub remade_set: bool,
+    pub recreating_set: bool,
 }
 
-pub async fn look(context: &Context, observed: &Observed, remembered: &mut Remembered) -> Surroundings {
+pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut InfraTracker) -> InfraState {
     let now = Instant::now();
     let has_volumes = !observed.cluster.spec.storage.is_in_memory() && observed.formation() == Formation::Formed;
-    let to_ask: Vec<&Member> = observed
+    let to_check: Vec<&Member> = observed
         .members
         .iter()
-        .filter(|member| has_volumes && (is_unschedulable(member) || has_hidden_claim(observed, member)))
+        .filter(|member| has_volumes && (is_unschedulable(member) || has_uncached_claim(observed, member)))
         .collect();
-    let mut found = Surroundings::default();
-    let before = remembered.asked.take();
-    if !to_ask.is_empty() {
-        let pods = to_ask.iter().map(|member| member.seen.as_ref()?.version.clone());
+    let mut found = InfraState::default();
+    let previous = tracker.cached.take();
+    if !to_check.is_empty() {
+        let pods = to_check.iter().map(|member| member.pod_info.as_ref()?.resource_version.clone());
         let versions: Vec<_> = pods.chain(observed.claims.iter().map(|claim| claim.uid())).collect();
-        let asked = match before.filter(|(at, known, _)| at.elapsed() < FRESH && *known == versions) {
-            Some(asked) => asked,
-            None => (now, versions, Box::pin(ask(context, observed, &to_ask)).await),
+        let cached = match previous.filter(|(at, cached_versions, _)| at.elapsed() < CACHE_TTL && *cached_versions == versions) {
+            Some(cached) => cached,
+            None => (now, versions, Box::pin(check_claims(context, observed, &to_check)).await),
         };
-        found = asked.2.clone();
-        remembered.asked = Some(asked);
+        found = cached.2.clone();
+        tracker.cached = Some(cached);
     }
-    if remembered.generation != observed.cluster.metadata.generation {
-        remembered.resize = None;
+    if tracker.generation != observed.cluster.metadata.generation {
+        tracker.resize = None;
     }
     let is_cordoned = |member: &&Member| {
-        let node = member.seen.as_ref().and_then(|pod| pod.node.as_deref());
+        let node = member.pod_info.as_ref().and_then(|pod| pod.node.as_deref());
         node.is_some_and(|node| context.caches.is_cordoned(node))
     };
-    Surroundings {
-        nodeless: Box::pin(remembered.missing.look(context, observed)).await,
+    InfraState {
+        node_deleted: Box::pin(tracker.missing.find(context, observed)).await,
         cordoned: observed
             .members
             .iter()
             .filter(is_cordoned)
             .map(|member| member.pod.clone())
             .collect(),
-        handed_over_lately: remembered.next_handover.is_some_and(|at| now < at),
-        resize_backs_off: remembered.resize.as_ref().is_some_and(|(at, _)| now < *at),
-        resize_refusal: remembered.resize.as_ref().and_then(|(_, why)| why.clone()),
+        transfer_cooldown: tracker.next_transfer.is_some_and(|at| now < at),
+        resize_backoff: tracker.resize.as_ref().is_some_and(|(at, _)| now < *at),
+        resize_rejection: tracker.resize.as_ref().and_then(|(_, reason)| reason.clone()),
         ..found
     }
 }
 
 fn is_unschedulable(member: &Member) -> bool {
-    let pod = member.seen.as_ref();
+    let pod = member.pod_info.as_ref();
     pod.is_some_and(|pod| pod.node.is_none() && !pod.deleting && matches!(pod.state, PodState::Blocked(_)))
 }
 
 /// A member that answers has a claim, whatever the cache says.
-fn has_hidden_claim(observed: &Observed, member: &Member) -> bool {
+fn has_uncached_claim(observed: &Observed, member: &Member) -> bool {
     let name = ClusterNames::claim_of(&member.pod);
     member.report.is_some() && !observed.claims.iter().any(|claim| claim.name_any() == name)
 }
 
-async fn ask(context: &Context, observed: &Observed, to_ask: &[&Member]) -> Surroundings {
+async fn check_claims(context: &Context, observed: &Observed, to_check: &[&Member]) -> InfraState {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &observed.namespace());
-    let mut found = Surroundings::default();
-    for member @ Member { pod, .. } in to_ask {
+    let mut found = InfraState::default();
+    for member @ Member { pod, .. } in to_check {
         let name = ClusterNames::claim_of(pod);
         match observed.claims.iter().find(|claim| claim.name_any() == name) {
             Some(claim) => match lost_node(context, claim).await {
@@ -109,11 +109,11 @@ async fn ask(context: &Context, observed: &Observed, to_ask: &[&Member]) -> Surr
                 Err(error) => tracing::debug!(pod, error = %chain(&error), "it is not known whether its volume's node exists"),
             },
             None => match claims.get_metadata_opt(&name).await {
-                Ok(None) if is_unschedulable(member) => found.unclaimed.push(pod.clone()),
+                Ok(None) if is_unschedulable(member) => found.claim_missing.push(pod.clone()),
                 Ok(Some(claim)) if !is_unschedulable(member) => {
                     let id = observed.status.cluster_id.as_deref().unwrap_or_default();
-                    let wanted = labelled(observed.names().shard_labels(observed.shard), LABEL_CLUSTER_ID, id);
-                    found.relabel.extend(command_to_restore("pvc", &claim, &wanted));
+                    let expected = with_label(observed.names().shard_labels(observed.shard), LABEL_CLUSTER_ID, id);
+                    found.relabel_commands.extend(command_to_restore("pvc", &claim, &expected));
                 }
                 _ => {}
             },
@@ -145,8 +145,8 @@ pub async fn lost_node(context: &Context, claim: &PersistentVolumeClaim) -> Resu
     let failed = Error::kubernetes(format!("read Node {node}"));
     // A host name need not be the name of its Node. A label's value has at most 63 characters.
     let by_host = ListParams::default().labels(&format!("{HOSTNAME}={node}"));
-    let is_gone = node.len() > 63 || nodes.list_metadata(&by_host).await.map_err(failed)?.items.is_empty();
-    Ok(is_gone.then(|| node.to_owned()))
+    let is_deleted = node.len() > 63 || nodes.list_metadata(&by_host).await.map_err(failed)?.items.is_empty();
+    Ok(is_deleted.then(|| node.to_owned()))
 }
 
 /// The only node at which a volume can be used. A zone is none, even when it has no node at the moment. CSI drivers for local disks use
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_that_can_follow_its_pod_is_local_to_no_node() {
+    fn only_single_node_affinity_makes_volume_local() {
         let term = |key: &str, operator: &str, values: &str| {
             format!("{{matchExpressions: [{{key: {key}, operator: {operator}, values: [{values}]}}]}}")
         };

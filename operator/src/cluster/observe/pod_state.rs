@@ -1,12 +1,12 @@
 //! How far a pod has come, and in words what keeps it from running.
 //!
 //! In: a pod as the API server has it. Out: [`PodState`], and whether the pod has ever run and been ready. Absent: events, which
-//! [`super::obstacles`] reads where the pod does not tell enough.
+//! [`super::blockers`] reads where the pod does not tell enough.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
 
 /// Both times are the kubelet's, to the second.
-const SAME_MOMENT_SECONDS: i64 = 1;
+const TIMESTAMP_TOLERANCE_SECONDS: i64 = 1;
 
 /// How far a pod has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,20 +24,20 @@ impl PodState {
     pub fn of(pod: &Pod) -> Self {
         let Some(status) = &pod.status else { return PodState::Starting };
         if status.phase.as_deref() == Some("Failed") {
-            let words = [status.reason.as_deref(), status.message.as_deref()];
-            return PodState::Blocked(format!("it failed: {}", join(words)));
+            let parts = [status.reason.as_deref(), status.message.as_deref()];
+            return PodState::Blocked(format!("it failed: {}", join(parts)));
         }
         if let Some(condition) = condition(pod, "PodScheduled").filter(|condition| condition.status == "False") {
-            let words = [condition.reason.as_deref(), condition.message.as_deref()];
-            return PodState::Blocked(format!("it cannot be scheduled: {}", join(words)));
+            let parts = [condition.reason.as_deref(), condition.message.as_deref()];
+            return PodState::Blocked(format!("it cannot be scheduled: {}", join(parts)));
         }
         let containers = || status.container_statuses.iter().flatten();
-        if let Some(why) = containers().find_map(obstacle) {
-            return PodState::Blocked(why);
+        if let Some(reason) = containers().find_map(waiting_reason) {
+            return PodState::Blocked(reason);
         }
-        let runs = |container: &ContainerStatus| container.state.as_ref().is_some_and(|state| state.running.is_some());
+        let is_running = |container: &ContainerStatus| container.state.as_ref().is_some_and(|state| state.running.is_some());
         match containers().next() {
-            Some(_) if containers().all(runs) => PodState::Running,
+            Some(_) if containers().all(is_running) => PodState::Running,
             _ => PodState::Starting,
         }
     }
@@ -52,7 +52,7 @@ pub fn never_ready(pod: &Pod) -> bool {
     }
     let started = pod.status.as_ref().and_then(|status| status.start_time.as_ref());
     match (&ready.last_transition_time, started) {
-        (Some(moved), Some(started)) => moved.0.as_second() - started.0.as_second() <= SAME_MOMENT_SECONDS,
+        (Some(transition), Some(started)) => transition.0.as_second() - started.0.as_second() <= TIMESTAMP_TOLERANCE_SECONDS,
         // No kubelet has taken it up.
         (_, None) => true,
         (None, Some(_)) => false,
@@ -80,7 +80,7 @@ fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
 
 /// The kubelet's words differ from try to try (`ErrImagePull`, then `ImagePullBackOff`; a longer pause each time): what stays the same of
 /// them is told, so that status is written once.
-fn obstacle(container: &ContainerStatus) -> Option<String> {
+fn waiting_reason(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let message = waiting.message.as_deref().unwrap_or_default();
     match waiting.reason.as_deref()? {
@@ -95,10 +95,10 @@ fn obstacle(container: &ContainerStatus) -> Option<String> {
         }
         "CrashLoopBackOff" => {
             let last = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-            if last.is_some_and(|ended| ended.reason.as_deref() == Some("OOMKilled")) {
+            if last.is_some_and(|terminated| terminated.reason.as_deref() == Some("OOMKilled")) {
                 return Some("its process runs out of memory again and again (OOMKilled): raise resources.limits.memory".to_owned());
             }
-            let code = last.map_or_else(String::new, |ended| format!(" with exit code {}", ended.exit_code));
+            let code = last.map_or_else(String::new, |terminated| format!(" with exit code {}", terminated.exit_code));
             Some(format!(
                 "its process ends again and again{code} (CrashLoopBackOff): `kubectl logs --previous` tells why"
             ))
@@ -107,9 +107,9 @@ fn obstacle(container: &ContainerStatus) -> Option<String> {
     }
 }
 
-fn join<const N: usize>(words: [Option<&str>; N]) -> String {
-    let said: Vec<&str> = words.into_iter().flatten().filter(|word| !word.is_empty()).collect();
-    said.join(": ")
+fn join<const N: usize>(parts: [Option<&str>; N]) -> String {
+    let present: Vec<&str> = parts.into_iter().flatten().filter(|part| !part.is_empty()).collect();
+    present.join(": ")
 }
 
 #[cfg(test)]
@@ -127,7 +127,7 @@ mod tests {
         ))
     }
 
-    fn why(pod: &Pod) -> String {
+    fn blocked_reason(pod: &Pod) -> String {
         match PodState::of(pod) {
             PodState::Blocked(why) => why,
             other => panic!("{other:?}"),
@@ -135,45 +135,45 @@ mod tests {
     }
 
     #[test]
-    fn a_memory_limit_that_is_too_low_is_named() {
+    fn oom_kill_names_memory_limit() {
         let killed = pod(
             "containerStatuses: [{name: kvnode, image: x, imageID: '', ready: false, restartCount: 2, \
              state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137, reason: OOMKilled}}}]",
         );
-        assert!(why(&killed).contains("raise resources.limits.memory"));
+        assert!(blocked_reason(&killed).contains("raise resources.limits.memory"));
     }
 
     #[test]
-    fn what_keeps_a_pod_from_running_is_said() {
+    fn blocked_pod_reports_its_cause() {
         let unschedulable =
             pod("conditions: [{type: PodScheduled, status: 'False', reason: Unschedulable, message: '0/1 nodes are available'}]");
-        for (pod, words) in [
+        for (pod, expected) in [
             (unschedulable, "0/1 nodes are available"),
             (waiting("CreateContainerConfigError", "secret not found"), "secret not found"),
             (waiting("InvalidImageName", "bad"), "InvalidImageName"),
             (waiting("CrashLoopBackOff", "back-off 10s"), "kubectl logs --previous"),
             (pod("phase: Failed, reason: Evicted, message: 'low on memory'"), "low on memory"),
         ] {
-            assert!(why(&pod).contains(words), "{}", why(&pod));
+            assert!(blocked_reason(&pod).contains(expected), "{}", blocked_reason(&pod));
         }
     }
 
     #[test]
-    fn an_image_that_is_tried_again_is_one_message() {
-        let first = why(&waiting("ErrImagePull", "manifest unknown"));
+    fn image_pull_retries_have_stable_message() {
+        let first = blocked_reason(&waiting("ErrImagePull", "manifest unknown"));
         assert!(first.contains("x:nope") && first.contains("manifest unknown"), "{first}");
         assert_eq!(
-            why(&waiting(
+            blocked_reason(&waiting(
                 "ImagePullBackOff",
                 "Back-off pulling image x: ErrImagePull: manifest unknown"
             )),
             first
         );
-        assert!(!why(&waiting("ImagePullBackOff", "Back-off pulling image x")).contains("Back-off"));
+        assert!(!blocked_reason(&waiting("ImagePullBackOff", "Back-off pulling image x")).contains("Back-off"));
     }
 
     #[test]
-    fn what_is_on_its_way_is_not_blocked() {
+    fn starting_pod_is_not_blocked() {
         assert_eq!(PodState::of(&waiting("ContainerCreating", "")), PodState::Starting);
         assert_eq!(PodState::of(&pod("")), PodState::Starting);
         let running =
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_whose_process_ran_may_hold_something() {
+    fn never_ran_is_false_after_any_start() {
         let with = |states: &str, restarts: u32| {
             pod(&format!(
                 "containerStatuses: [{{name: kvnode, image: x, imageID: '', ready: false, restartCount: {restarts}, {states}}}]"
@@ -199,10 +199,10 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_was_ready_once_is_told_from_one_that_never_was() {
-        let at = |status: &str, moved: &str| {
+    fn never_ready_is_false_after_pod_was_ready() {
+        let at = |status: &str, transition: &str| {
             pod(&format!(
-                "startTime: '2026-01-01T00:00:00Z', conditions: [{{type: Ready, status: '{status}', lastTransitionTime: '{moved}'}}]"
+                "startTime: '2026-01-01T00:00:00Z', conditions: [{{type: Ready, status: '{status}', lastTransitionTime: '{transition}'}}]"
             ))
         };
         assert!(never_ready(&at("False", "2026-01-01T00:00:00Z")));

@@ -1,6 +1,6 @@
 //! The pods of the members: what matters of one, whether members run at all, and which image.
 //!
-//! In: pods as the API server has them, and what status recorded. Out: [`SeenPod`], and answers. Absent: what the pods must run.
+//! In: pods as the API server has them, and what status recorded. Out: [`PodInfo`], and answers. Absent: what the pods must run.
 
 use std::net::SocketAddr;
 
@@ -12,11 +12,11 @@ use kvfleet_crds::{
 };
 
 use super::{
-    Observed, SeenPod,
+    Observed, PodInfo,
     pod_state::{PodState, never_ran, never_ready},
 };
 use crate::{
-    cluster::{shape::spec_hash, shard::shard},
+    cluster::{spec_hash::spec_hash, shard::shard},
     runtime::admin_clients::is_ready,
 };
 
@@ -29,12 +29,12 @@ pub const ANNOTATION_AMOUNTS: &str = "kvfleet.dev/amounts";
 /// On a pod: `kubectl rollout restart` has asked for its restart.
 pub const ANNOTATION_RESTART: &str = "kvfleet.dev/restart-requested";
 
-pub fn see(pod: &Pod, address: Option<SocketAddr>) -> SeenPod {
+pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     let is_edited = pod.annotations().contains_key(ANNOTATION_EDITED);
-    SeenPod {
+    PodInfo {
         uid: pod.uid(),
-        version: pod.resource_version(),
+        resource_version: pod.resource_version(),
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         force_deleted: pod.metadata.deletion_grace_period_seconds == Some(0),
@@ -63,7 +63,7 @@ pub fn container_image(spec: &PodSpec) -> Option<String> {
 }
 
 /// The image of the template that a pod was created from. Without the annotation, an image counts only if it gives the pod's hash.
-pub fn template_image<'a>(observed: &'a Observed, pod: &'a SeenPod) -> Option<&'a str> {
+pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'a str> {
     if let Some(image) = &pod.image {
         return Some(image);
     }
@@ -74,7 +74,7 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a SeenPod) -> Option<&'
     }
     let candidates = [
         pod.container_image.as_deref(),
-        observed.set.as_ref().and_then(|set| set.image.as_deref()),
+        observed.stateful_set.as_ref().and_then(|set| set.image.as_deref()),
         status.and_then(|status| status.image.as_deref()),
     ];
     let mut candidates = candidates.into_iter().flatten();
@@ -83,20 +83,20 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a SeenPod) -> Option<&'
 
 /// Whether the pod has to be restarted: that was requested, or it was made from another spec than one of this hash, or before the moment that the spec names. One that
 /// is still to come asks for nothing yet.
-pub fn is_outdated(observed: &Observed, pod: &SeenPod, spec_hash: &str) -> bool {
-    let asked = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
+pub fn is_outdated(observed: &Observed, pod: &PodInfo, spec_hash: &str) -> bool {
+    let restarted_at = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
     let is_older = |at| at <= observed.now && pod.created.is_some_and(|created| created < at);
     // A pod that has failed gets another try when the spec changes, also in a field that the hash leaves out.
     let restart = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.restarting.as_ref());
     let is_retried = !pod.ready && restart.is_some_and(|restart| restart.uid == pod.uid);
-    pod.spec_hash.as_deref() != Some(spec_hash) || asked.is_some_and(is_older) || is_retried || pod.restart_requested
+    pod.spec_hash.as_deref() != Some(spec_hash) || restarted_at.is_some_and(is_older) || is_retried || pod.restart_requested
 }
 
 /// Whether members run with the Secrets: pods outlive a StatefulSet that is deleted without them. Those that are there before this
 /// KvCluster has formed or found its group, without a set, are on their way out with an earlier one.
 pub fn has_members(observed: &Observed) -> bool {
-    let is_begun = shard(&observed.status).is_some_and(|shard| shard.formation != Formation::Pending);
-    observed.has_set || (is_begun && observed.all_members().any(|member| member.seen.is_some()))
+    let has_formation = shard(&observed.status).is_some_and(|shard| shard.formation != Formation::Pending);
+    observed.has_stateful_set || (has_formation && observed.all_members().any(|member| member.pod_info.is_some()))
 }
 
 /// The image that a majority of the ready members run, or ran when there were any; none while no member has ever been ready. Status
@@ -105,7 +105,7 @@ pub fn running_image(observed: &Observed) -> Option<String> {
     let ready = observed
         .members
         .iter()
-        .filter_map(|member| member.seen.as_ref())
+        .filter_map(|member| member.pod_info.as_ref())
         .filter(|pod| pod.ready);
     let images: Vec<Option<&str>> = ready.map(|pod| template_image(observed, pod)).collect();
     let majority = images
@@ -122,11 +122,11 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::{observed, pod};
 
-    fn seen(recorded: Option<&str>, pods: [Option<(&str, bool)>; 3]) -> Observed {
+    fn observed_with(recorded: Option<&str>, pods: [Option<(&str, bool)>; 3]) -> Observed {
         let mut observed = observed("{storage: {size: 1Gi}}");
         observed.status.shards = vec![ShardStatus {
             image: recorded.map(str::to_owned),
-            ..ShardStatus::of(0, Formation::Formed)
+            ..ShardStatus::new(0, Formation::Formed)
         }];
         for (member, (image, ready)) in observed
             .members
@@ -136,13 +136,13 @@ mod tests {
         {
             let mut pod = pod("h");
             (pod.image, pod.ready) = (Some(image.to_owned()), ready);
-            member.seen = Some(pod);
+            member.pod_info = Some(pod);
         }
         observed
     }
 
     #[test]
-    fn the_image_that_runs_is_that_of_most_ready_members() {
+    fn running_image_is_that_of_majority_of_ready_members() {
         let (old, new, bad) = (Some(("a:1", true)), Some(("a:2", true)), Some(("a:nope", false)));
         for (recorded, pods, expected) in [
             (None, [None, None, None], None),
@@ -157,12 +157,12 @@ mod tests {
             (Some("a:1"), [old, new, bad], Some("a:1")),
             (Some("a:2"), [old, new, None], Some("a:2")),
         ] {
-            assert_eq!(running_image(&seen(recorded, pods)).as_deref(), expected, "{recorded:?} {pods:?}");
+            assert_eq!(running_image(&observed_with(recorded, pods)).as_deref(), expected, "{recorded:?} {pods:?}");
         }
     }
 
     #[test]
-    fn an_image_that_admission_wrote_is_not_taken_for_the_running_one() {
+    fn running_image_ignores_admission_rewrite() {
         let original = "example.org/kvnode:0.9.0";
         let hash = spec_hash(&observed("{storage: {size: 1Gi}}").cluster.spec, original);
         let admitted = |annotations: &str, image: &str| {
@@ -171,9 +171,9 @@ mod tests {
                  spec: {{containers: [{{name: proxy, image: 'proxy:1'}}, {{name: kvnode, image: '{image}'}}]}}, \
                  status: {{conditions: [{{type: Ready, status: 'True'}}]}}}}"
             );
-            let mut observed = seen(None, [None; 3]);
+            let mut observed = observed_with(None, [None; 3]);
             for member in &mut observed.members {
-                member.seen = Some(see(&serde_yaml::from_str(&pod).unwrap(), None));
+                member.pod_info = Some(pod_info(&serde_yaml::from_str(&pod).unwrap(), None));
             }
             observed
         };
@@ -186,9 +186,9 @@ mod tests {
         let mut observed = admitted("", rewritten);
         assert_eq!(running_image(&observed), None);
         observed.status.shards[0].image = Some(rewritten.to_owned());
-        observed.set.insert(Default::default()).image = Some(original.to_owned());
+        observed.stateful_set.insert(Default::default()).image = Some(original.to_owned());
         assert_eq!(running_image(&observed).as_deref(), Some(original));
-        observed.set = None;
+        observed.stateful_set = None;
         observed.status.shards[0].rollout.insert(Default::default()).last_good = Some(Template {
             hash: hash.clone(),
             image: original.to_owned(),
@@ -199,9 +199,9 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_outdated_by_its_spec_or_by_a_moment_that_has_come() {
-        let with = |asked: &str, hash: &str| {
-            let observed = observed(&format!("{{storage: {{size: 1Gi}}, maintenance: {{{asked}}}}}"));
+    fn pod_is_outdated_by_spec_hash_or_past_restarted_at() {
+        let with = |restarted_at: &str, hash: &str| {
+            let observed = observed(&format!("{{storage: {{size: 1Gi}}, maintenance: {{{restarted_at}}}}}"));
             let mut pod = pod("h");
             pod.created = Some("2026-01-02T00:00:00Z".parse().unwrap());
             is_outdated(&observed, &pod, hash)
@@ -215,16 +215,16 @@ mod tests {
 
     /// A Secret that members run with is not made a second time.
     #[test]
-    fn pods_without_a_set_are_members_unless_they_are_of_an_earlier_kvcluster() {
+    fn orphaned_pods_are_members_unless_of_earlier_cluster() {
         let mut observed = observed("{storage: {size: 1Gi}}");
         assert!(!has_members(&observed));
-        observed.members[1].seen = Some(pod("h"));
+        observed.members[1].pod_info = Some(pod("h"));
         assert!(!has_members(&observed));
-        observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
+        observed.status.shards = vec![ShardStatus::new(0, Formation::Formed)];
         assert!(has_members(&observed));
-        observed.members[1].seen = None;
+        observed.members[1].pod_info = None;
         assert!(!has_members(&observed));
-        observed.has_set = true;
+        observed.has_stateful_set = true;
         assert!(has_members(&observed));
     }
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::{Member, Observed, pods::template_image};
 use crate::{
-    cluster::{shape::spec_hash, shard::shard},
+    cluster::{spec_hash::spec_hash, shard::shard},
     config::split_image,
     hash,
 };
@@ -27,12 +27,12 @@ pub const ANNOTATION_COPY: &str = "kvfleet.dev/copy-of-0.1.0";
 /// Rewrites what the operator of 0.1.0 left behind in today's terms, so that an unchanged spec makes no pod outdated and the image stays.
 pub fn translate(observed: &mut Observed) {
     let spec = &observed.cluster.spec;
-    let set_image = observed.set.as_ref().and_then(|set| set.image.clone());
-    let applied = observed.set.as_ref().and_then(|set| set.applied_by_0_1.clone());
+    let set_image = observed.stateful_set.as_ref().and_then(|set| set.image.clone());
+    let applied = observed.stateful_set.as_ref().and_then(|set| set.applied_by_0_1.clone());
     let recorded = shard(&observed.status).and_then(|shard| shard.image.clone());
     for member in &mut observed.members {
         let is_old = applied.is_some() || member.report.as_ref().is_some_and(MemberReport::predates_feature_levels);
-        let Some(pod) = member.seen.as_mut().filter(|pod| pod.image.is_none()) else {
+        let Some(pod) = member.pod_info.as_mut().filter(|pod| pod.image.is_none()) else {
             continue;
         };
         // Admission may have rewritten the registry of the container's image, or added a digest.
@@ -46,15 +46,15 @@ pub fn translate(observed: &mut Observed) {
         }
     }
     if let (Some(applied), Some(shard)) = (applied, observed.status.shards.first_mut()) {
-        let of_a_pod = observed.members.iter().find_map(|member| member.seen.as_ref()?.image.clone());
-        shard.image.get_or_insert(of_a_pod.unwrap_or(applied));
+        let pod_image = observed.members.iter().find_map(|member| member.pod_info.as_ref()?.image.clone());
+        shard.image.get_or_insert(pod_image.unwrap_or(applied));
     }
 }
 
 /// The value of `kvfleet.dev/spec-hash` as the operator of 0.1.0 computed it.
 fn spec_hash_of_0_1(spec: &KvClusterSpec, image: &str) -> String {
     let replication = &spec.replication;
-    let shape = json!({
+    let fields = json!({
         "image": image,
         "pullSecrets": spec.image.pull_secrets,
         "resources": spec.resources,
@@ -74,7 +74,7 @@ fn spec_hash_of_0_1(spec: &KvClusterSpec, image: &str) -> String {
         },
         "logFormat": spec.logging.format,
     });
-    hash::short(shape.to_string().as_bytes())
+    hash::short(fields.to_string().as_bytes())
 }
 
 /// The spec without the pod fields that were added after 0.1.0: a pod of that release obeys none of them.
@@ -108,8 +108,8 @@ pub fn reported(observed: &Observed) -> impl Iterator<Item = (&str, &MemberRepor
 
 /// Whether the image is 0.1.0. Reports take precedence over the record, and the record over what is only declared or presumed.
 pub fn is_image(observed: &Observed, image: &str) -> bool {
-    let of_image = reported(observed).filter(|(running, _)| *running == image);
-    let by_reports = of_image.map(|(_, report)| report.predates_feature_levels()).max();
+    let with_image = reported(observed).filter(|(running, _)| *running == image);
+    let by_reports = with_image.map(|(_, report)| report.predates_feature_levels()).max();
     let by_record = || Some(known_images(observed).iter().find(|known| known.image == image)?.highest_level == LEVEL);
     by_reports.or_else(by_record).unwrap_or_else(|| {
         let is_declared = observed
@@ -123,18 +123,18 @@ pub fn is_image(observed: &Observed, image: &str) -> bool {
 
 /// The image that the operator of 0.1.0 ran. It is presumed to be 0.1.0 until a member reports: all may be down during the handover.
 pub fn inherited_image(observed: &Observed) -> Option<&str> {
-    observed.set.as_ref()?.applied_by_0_1.as_ref()?;
+    observed.stateful_set.as_ref()?.applied_by_0_1.as_ref()?;
     shard(&observed.status)?.image.as_deref()
 }
 
 /// The image of 0.1.0 that members run, or that the StatefulSet may start at any moment. None once a hibernation has stopped them all.
 pub fn image_in_use(observed: &Observed) -> Option<&str> {
-    let of_pods = || observed.members.iter().filter_map(|member| image_of(observed, member));
-    let of_set = observed.set.as_ref().and_then(|set| set.image.as_deref());
-    let of_set = of_set.filter(|image| is_image(observed, image));
-    match of_pods().find(|image| is_image(observed, image)) {
-        Some(of_a_pod) => of_set.or(Some(of_a_pod)),
-        None => of_set.filter(|_| of_pods().next().is_none() && !is_asleep(observed)),
+    let pod_images = || observed.members.iter().filter_map(|member| image_of(observed, member));
+    let set_image = observed.stateful_set.as_ref().and_then(|set| set.image.as_deref());
+    let set_image = set_image.filter(|image| is_image(observed, image));
+    match pod_images().find(|image| is_image(observed, image)) {
+        Some(pod_image) => set_image.or(Some(pod_image)),
+        None => set_image.filter(|_| pod_images().next().is_none() && !is_hibernated(observed)),
     }
 }
 
@@ -146,11 +146,11 @@ pub fn migrated_too_early(observed: &Observed) -> Vec<&str> {
 }
 
 /// Status is asked too, because the caches may not show yet that the members were woken.
-fn is_asleep(observed: &Observed) -> bool {
+fn is_hibernated(observed: &Observed) -> bool {
     let available = find(&observed.status.conditions, ConditionType::AVAILABLE);
     available.is_some_and(|available| available.reason == Reason::HIBERNATED.as_str())
-        && observed.set.as_ref().is_none_or(|set| set.replicas == 0)
-        && observed.members.iter().all(|member| member.seen.is_none())
+        && observed.stateful_set.as_ref().is_none_or(|set| set.replicas == 0)
+        && observed.members.iter().all(|member| member.pod_info.is_none())
 }
 
 fn known_images(observed: &Observed) -> &[KnownImage] {
@@ -159,7 +159,7 @@ fn known_images(observed: &Observed) -> &[KnownImage] {
 }
 
 fn image_of<'a>(observed: &'a Observed, member: &'a Member) -> Option<&'a str> {
-    template_image(observed, member.seen.as_ref()?)
+    template_image(observed, member.pod_info.as_ref()?)
 }
 
 #[cfg(test)]
@@ -169,7 +169,7 @@ mod tests {
 
     /// Specs and hashes are those of the snapshots in the operator of 0.1.0.
     #[test]
-    fn the_hash_is_the_one_that_the_release_wrote() {
+    fn hash_matches_release_0_1() {
         let smallest = cluster("{storage: {size: 1Gi}}").spec;
         assert_eq!(spec_hash_of_0_1(&smallest, "example.org/kvnode:1.0.0"), "6bfda662b9927f38");
         let everything = cluster(

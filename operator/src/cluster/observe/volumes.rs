@@ -7,11 +7,11 @@ use std::{collections::BTreeMap, fmt};
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
-use kvfleet_api::admin::DiskRoom;
+use kvfleet_api::admin::DiskStats;
 use kvfleet_crds::cluster::{AutoGrow, WhenScaled};
 use kvfleet_units::quantity;
 
-use super::{Claim, Observed, Surroundings, claims};
+use super::{Claim, Observed, InfraState, claims};
 use crate::cluster::shard::{replicas, shard};
 
 /// On a claim: the size that `storage.autoGrow` chose. It tells that growth, which all volumes of the shard follow, from a person's.
@@ -22,7 +22,7 @@ pub const ANNOTATION_REQUESTED: &str = "kvfleet.dev/requested";
 #[derive(Clone, Debug, Default)]
 pub struct Volumes {
     /// Those of the members that there are to be, by ordinal.
-    pub wanted: Vec<Volume>,
+    pub desired: Vec<Volume>,
     /// Those beyond `replicas`.
     pub surplus: Vec<Volume>,
     /// `storage.size`, bytes.
@@ -31,7 +31,7 @@ pub struct Volumes {
     pub when_scaled: WhenScaled,
     /// The size in the StatefulSet's claim template, bytes.
     pub template: Option<u64>,
-    pub surroundings: Surroundings,
+    pub infra: InfraState,
 }
 
 /// Sizes are bytes.
@@ -52,16 +52,16 @@ pub struct Volume {
     pub grown_to: u64,
     /// The storage driver's words about an expansion that fails.
     pub resize_error: Option<String>,
-    pub loss: Option<Loss>,
+    pub loss: Option<VolumeLoss>,
     /// Its file system, if its member reports it.
-    pub disk: Option<DiskRoom>,
+    pub disk: Option<DiskStats>,
     /// What its member's files take.
     pub used: u64,
 }
 
 /// Why a volume cannot be kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Loss {
+pub enum VolumeLoss {
     /// Its claim is being deleted, which cannot be undone.
     Deleted,
     /// Its claim's phase is `Lost`.
@@ -70,12 +70,12 @@ pub enum Loss {
     NodeGone(String),
 }
 
-impl fmt::Display for Loss {
+impl fmt::Display for VolumeLoss {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Loss::Deleted => formatter.write_str("is being deleted"),
-            Loss::VolumeGone => formatter.write_str("has lost its PersistentVolume"),
-            Loss::NodeGone(node) => write!(formatter, "is local to the node {node}, which is gone"),
+            VolumeLoss::Deleted => formatter.write_str("is being deleted"),
+            VolumeLoss::VolumeGone => formatter.write_str("has lost its PersistentVolume"),
+            VolumeLoss::NodeGone(node) => write!(formatter, "is local to the node {node}, which is gone"),
         }
     }
 }
@@ -88,39 +88,39 @@ impl Volumes {
             .claims
             .iter()
             .filter(|claim| id.is_some() && claims::cluster_of(claim) == id.as_deref());
-        let mut wanted: BTreeMap<u32, Volume> = own
+        let mut desired: BTreeMap<u32, Volume> = own
             .filter_map(|claim| {
                 let ordinal = claims::ordinal(&names, &claim.name_any())?;
-                Some((ordinal, see(observed, claim, ordinal)))
+                Some((ordinal, volume_of(observed, claim, ordinal)))
             })
             .collect();
-        let surplus = wanted.split_off(&replicas(&observed.cluster));
-        let template = observed.set.as_ref().and_then(|set| set.claim_size.as_deref());
+        let surplus = desired.split_off(&replicas(&observed.cluster));
+        let template = observed.stateful_set.as_ref().and_then(|set| set.claim_size.as_deref());
         Volumes {
-            wanted: wanted.into_values().collect(),
+            desired: desired.into_values().collect(),
             surplus: surplus.into_values().collect(),
             size: storage.size.bytes().unwrap_or_default(),
             auto_grow: storage.auto_grow.clone(),
             when_scaled: storage.retention.when_scaled,
             template: template.and_then(|text| quantity::parse(text).ok()),
-            surroundings: observed.surroundings.clone(),
+            infra: observed.infra.clone(),
         }
     }
 
     /// Whether this pod alone keeps its data from being destroyed, because its claim was deleted.
-    pub fn goes_with(&self, pod: &str) -> bool {
-        let mut all = self.wanted.iter().chain(&self.surplus);
-        all.any(|volume| volume.pod == pod && volume.in_use && volume.loss == Some(Loss::Deleted))
+    pub fn is_deleted_with(&self, pod: &str) -> bool {
+        let mut all = self.desired.iter().chain(&self.surplus);
+        all.any(|volume| volume.pod == pod && volume.in_use && volume.loss == Some(VolumeLoss::Deleted))
     }
 
     /// What every volume is to have at least: the spec's size, or what automatic growth has made of it.
-    pub fn agreed_size(&self) -> u64 {
-        self.wanted.iter().map(|volume| volume.grown_to).fold(self.size, u64::max)
+    pub fn min_size(&self) -> u64 {
+        self.desired.iter().map(|volume| volume.grown_to).fold(self.size, u64::max)
     }
 
     /// The smallest volume, without what a driver has rounded up or not delivered yet.
     pub fn smallest(&self) -> Option<u64> {
-        self.wanted
+        self.desired
             .iter()
             .filter_map(|volume| Some(volume.capacity?.min(volume.requested)))
             .min()
@@ -128,11 +128,11 @@ impl Volumes {
 
     /// The size of a new member's volume. Where a person has expanded all volumes, the data may no longer fit the spec's size.
     pub fn size_for_new(&self) -> u64 {
-        self.agreed_size().max(self.smallest().unwrap_or_default())
+        self.min_size().max(self.smallest().unwrap_or_default())
     }
 }
 
-fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
+fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     let pod = observed.names().pod(observed.shard, ordinal);
     let most_pods = shard(&observed.status).and_then(|shard| shard.most_pods.max(shard.pods));
     let member = observed.members.iter().find(|member| member.pod == pod);
@@ -154,15 +154,15 @@ fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     let mut conditions = status.into_iter().flat_map(|status| status.conditions.iter().flatten());
     let failed = conditions.find(|condition| condition.type_.ends_with("ResizeError") && condition.status == "True");
     let loss = match (&claim.metadata.deletion_timestamp, phase) {
-        (Some(_), _) => Some(Loss::Deleted),
-        (None, Some("Lost")) => Some(Loss::VolumeGone),
-        (None, _) => observed.surroundings.stranded.get(&pod).cloned().map(Loss::NodeGone),
+        (Some(_), _) => Some(VolumeLoss::Deleted),
+        (None, Some("Lost")) => Some(VolumeLoss::VolumeGone),
+        (None, _) => observed.infra.stranded.get(&pod).cloned().map(VolumeLoss::NodeGone),
     };
     Volume {
         claim: claim.name_any(),
         pod,
-        in_use: member.and_then(|member| member.seen.as_ref()).is_some_and(|pod| pod.node.is_some()),
-        is_leftover: most_pods.is_none_or(|most| ordinal >= most),
+        in_use: member.and_then(|member| member.pod_info.as_ref()).is_some_and(|pod| pod.node.is_some()),
+        is_leftover: most_pods.is_none_or(|count| ordinal >= count),
         requested,
         is_own_request: [ANNOTATION_REQUESTED, ANNOTATION_GROWN_TO]
             .map(annotated)
@@ -180,7 +180,7 @@ fn see(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
 fn bytes(resources: Option<&BTreeMap<String, Quantity>>) -> Option<u64> {
     let text = resources?.get("storage")?.0.as_str();
     match text.strip_suffix('m') {
-        Some(thousandths) => Some(thousandths.parse::<u64>().ok()? / 1_000),
+        Some(millis) => Some(millis.parse::<u64>().ok()? / 1_000),
         None => quantity::parse(text).ok(),
     }
 }
@@ -198,7 +198,7 @@ mod tests {
     fn volumes(claims: &[(&str, &str, &str, &str)]) -> Volumes {
         let mut observed = observed("{storage: {size: 1Gi}}");
         observed.status.cluster_id = Some("ours".to_owned());
-        observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
+        observed.status.shards = vec![ShardStatus::new(0, Formation::Formed)];
         for (name, id, size, grown) in claims {
             let text = format!(
                 "{{metadata: {{name: {name}, labels: {{kvfleet.dev/cluster-id: {id}}}, annotations: {{{ANNOTATION_GROWN_TO}: '{grown}'}}}}, \
@@ -210,42 +210,42 @@ mod tests {
     }
 
     #[test]
-    fn only_claims_of_our_names_and_our_id_are_volumes() {
-        let seen = volumes(&[
+    fn only_claims_with_matching_name_and_id_count() {
+        let actual = volumes(&[
             ("data-prod-s0-0", "ours", "1Gi", ""),
             ("backup-0", "ours", "1Gi", ""),
             ("data-prod-s0-3", "theirs", "1Gi", ""),
             ("data-prod-s0-4", "ours", "1Gi", ""),
         ]);
         let names = |volumes: &[Volume]| volumes.iter().map(|volume| volume.claim.clone()).collect::<Vec<_>>();
-        assert_eq!(names(&seen.wanted), ["data-prod-s0-0"]);
-        assert_eq!(names(&seen.surplus), ["data-prod-s0-4"]);
+        assert_eq!(names(&actual.desired), ["data-prod-s0-0"]);
+        assert_eq!(names(&actual.surplus), ["data-prod-s0-4"]);
     }
 
     #[test]
-    fn automatic_growth_that_is_pending_follows_a_lowered_maximum() {
-        for (policy, agreed) in [("{max: 1Ti}", 11), ("{max: 4Gi}", 4), ("{max: 2Gi}", 1), ("null", 1)] {
+    fn pending_auto_growth_follows_lowered_maximum() {
+        for (policy, min) in [("{max: 1Ti}", 11), ("{max: 4Gi}", 4), ("{max: 2Gi}", 1), ("null", 1)] {
             let observed = observed(&format!("{{storage: {{size: 1Gi, autoGrow: {policy}}}}}"));
             let text = format!(
                 "{{metadata: {{annotations: {{{ANNOTATION_GROWN_TO}: 11Gi}}}}, spec: {{resources: {{requests: {{storage: 11Gi}}}}}}, \
                  status: {{phase: Bound, capacity: {{storage: 2Gi}}}}}}"
             );
-            let volume = see(&observed, &Arc::new(serde_yaml::from_str(&text).unwrap()), 0);
+            let volume = volume_of(&observed, &Arc::new(serde_yaml::from_str(&text).unwrap()), 0);
             assert!(volume.is_own_request);
-            assert_eq!(volume.grown_to.max(1 << 30), agreed << 30, "{policy}");
+            assert_eq!(volume.grown_to.max(1 << 30), min << 30, "{policy}");
         }
     }
 
     #[test]
-    fn a_new_volume_is_as_large_as_the_data_may_need() {
-        for (first, grown, second, agreed, new) in [
+    fn new_volume_is_large_enough_for_existing_data() {
+        for (first, grown, second, min, new) in [
             ("5Gi", "", "1Gi", 1 << 30, 1 << 30),
             ("5Gi", "", "1181116006400m", 1 << 30, 1_181_116_006),
             ("2Gi", "2Gi", "1Gi", 2 << 30, 2 << 30),
             ("2Gi", "1Pi", "1Gi", 2 << 30, 2 << 30),
         ] {
-            let seen = volumes(&[("data-prod-s0-0", "ours", first, grown), ("data-prod-s0-1", "ours", second, "")]);
-            assert_eq!((seen.agreed_size(), seen.size_for_new()), (agreed, new), "{first} {grown} {second}");
+            let actual = volumes(&[("data-prod-s0-0", "ours", first, grown), ("data-prod-s0-1", "ours", second, "")]);
+            assert_eq!((actual.min_size(), actual.size_for_new()), (min, new), "{first} {grown} {second}");
         }
     }
 }

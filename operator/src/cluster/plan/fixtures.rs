@@ -4,38 +4,38 @@ use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{
-    evidence::{Evidence, Place},
+    input::{PlanInput, MemberSlot},
     group::GroupMember,
 };
 
 /// Who is heard at each place, while status, claims and leader say nothing.
-pub(super) fn evidence(formation: Formation, places: &[Option<(u64, MemberState)>]) -> Evidence {
-    let place = |(ordinal, heard): (usize, &Option<_>)| Place {
+pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberState)>]) -> PlanInput {
+    let slot = |(ordinal, reported): (usize, &Option<_>)| MemberSlot {
         pod: format!("p{ordinal}"),
-        heard: *heard,
-        run: None,
+        reported: *reported,
+        flags: None,
     };
-    Evidence {
+    PlanInput {
         formation,
         in_memory: false,
         hibernated: false,
         rebuild: None,
         bootstrap: None,
-        chosen: Vec::new(),
+        founders: Vec::new(),
         formed_claims: Vec::new(),
         volumes: Default::default(),
-        places: places.iter().enumerate().map(place).collect(),
+        slots: reports.iter().enumerate().map(slot).collect(),
         desired: 3,
-        no_growth: None,
+        scale_up_blocker: None,
         voters: Vec::new(),
         group: None,
         leader: None,
         restarting: None,
-        no_restart: None,
-        expendable: Vec::new(),
-        set_going: false,
+        restart_hold: None,
+        recreatable: Vec::new(),
+        set_deleting: false,
         fenced: Vec::new(),
-        fence_due: None,
+        pending_fence: None,
         drift: Default::default(),
     }
 }
@@ -48,6 +48,6 @@ pub(super) fn member(ordinal: u32, id: u64, voter: bool) -> GroupMember {
         ordinal: Some(ordinal),
         voter,
         caught_up: true,
-        heard: true,
+        reachable: true,
     }
 }

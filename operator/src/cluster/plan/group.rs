@@ -2,26 +2,26 @@
 //!
 //! In: the leader's report. Out: its members and the change that it carries out. Absent: a decision.
 
-use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberReport, MemberStanding, MembershipChange};
+use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberReport, MemberInfo, MembershipChange};
 
-use crate::cluster::observe::{Observed, members::primary, set::ordinal};
+use crate::cluster::observe::{Observed, members::primary, sizing::ordinal};
 
 /// A member that the leader has not heard for this long, milliseconds, is not counted on.
-const SILENT_MS: u64 = 2_000;
+const MAX_SILENCE_MS: u64 = 2_000;
 /// A leader of 0.1.0 reports only the lag, and lets a member vote that lacks at most this many entries.
-const CAUGHT_UP_IN_0_1: u64 = 1_000;
+const MAX_LAG_IN_0_1: u64 = 1_000;
 
 /// A group as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct GroupView {
     pub members: Vec<GroupMember>,
     /// The change that runs.
-    pub running: Option<Running>,
+    pub active_change: Option<ActiveChange>,
 }
 
 /// A change that the leader carries out at the moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Running {
+pub struct ActiveChange {
     /// What it is about.
     pub kind: ChangeKind,
     /// The member that comes, or goes.
@@ -41,30 +41,30 @@ pub struct GroupMember {
     /// Whether the leader takes it for caught up, by entries, bytes and time.
     pub caught_up: bool,
     /// Whether the leader hears it.
-    pub heard: bool,
+    pub reachable: bool,
 }
 
-impl Group {
+impl GroupView {
     /// The group as its leader tells it.
     pub fn of(observed: &Observed) -> Option<Self> {
         let (leader, _) = primary(observed)?;
         let report = leader.report.as_ref()?;
         let names = observed.names();
-        let is_heard = |member: &MemberStanding| member.id == report.id || member.heard_ms.is_some_and(|age| age <= SILENT_MS);
-        let member = |member: &MemberStanding| GroupMember {
+        let is_reachable = |member: &MemberInfo| member.id == report.id || member.heard_ms.is_some_and(|age| age <= MAX_SILENCE_MS);
+        let member = |member: &MemberInfo| GroupMember {
             id: member.id,
             pod: member.name.clone(),
             ordinal: ordinal(&names, &member.name),
             voter: member.voter,
             caught_up: match report.predates_feature_levels() {
-                true => is_heard(member) && member.lag.is_some_and(|lag| lag <= CAUGHT_UP_IN_0_1),
+                true => is_reachable(member) && member.lag.is_some_and(|lag| lag <= MAX_LAG_IN_0_1),
                 false => member.caught_up,
             },
-            heard: is_heard(member),
+            reachable: is_reachable(member),
         };
-        Some(Group {
+        Some(GroupView {
             members: report.members.iter().map(member).collect(),
-            running: report.change.as_ref().map(|change| Running {
+            active_change: report.change.as_ref().map(|change| ActiveChange {
                 kind: change.kind,
                 id: change.id,
                 progress: progress(report, change),
@@ -83,20 +83,20 @@ impl Group {
     }
 
     /// Whether the leader hears a member in this pod.
-    pub(super) fn hears(&self, pod: &str) -> bool {
-        self.members.iter().any(|member| member.pod == pod && member.heard)
+    pub(super) fn is_reachable(&self, pod: &str) -> bool {
+        self.members.iter().any(|member| member.pod == pod && member.reachable)
     }
 
     /// A leader that has just been elected has heard too few members yet to know who is lost.
-    pub(super) fn knows_who_is_there(&self) -> bool {
-        self.voters().filter(|voter| voter.heard).count() * 2 > self.voters().count()
+    pub(super) fn reaches_majority(&self) -> bool {
+        self.voters().filter(|voter| voter.reachable).count() * 2 > self.voters().count()
     }
 }
 
 /// Without a figure: one that moves with the traffic would be written into status at every look.
 fn progress(report: &MemberReport, change: &MembershipChange) -> String {
-    let known = report.members.iter().find(|member| member.id == change.id);
-    let pod = known.map_or_else(|| change.id.to_string(), |member| member.name.clone());
+    let subject = report.members.iter().find(|member| member.id == change.id);
+    let pod = subject.map_or_else(|| change.id.to_string(), |member| member.name.clone());
     match change.stage {
         ChangeStage::CatchingUp => format!("{pod} catches up"),
         ChangeStage::Adding => format!("{pod} is being added"),
@@ -112,10 +112,10 @@ mod tests {
     use crate::cluster::fixtures::{observed, report};
 
     #[test]
-    fn progress_holds_no_figure_that_moves() {
-        let mut seen = observed("{storage: {size: 1Gi}}");
-        let mut told = report(0, Role::Primary);
-        told.change = Some(MembershipChange {
+    fn progress_message_has_no_changing_numbers() {
+        let mut shard = observed("{storage: {size: 1Gi}}");
+        let mut leader = report(0, Role::Primary);
+        leader.change = Some(MembershipChange {
             kind: ChangeKind::Replace,
             id: 3,
             replaces: Some(9),
@@ -124,27 +124,27 @@ mod tests {
             entries_behind: Some(123_456),
             bytes_behind: Some(123_456),
         });
-        seen.members[0].report = Some(told);
-        let running = Group::of(&seen).unwrap().running.unwrap();
-        assert_eq!((running.id, running.progress.as_str()), (3, "prod-s0-2 catches up"));
+        shard.members[0].report = Some(leader);
+        let change = GroupView::of(&shard).unwrap().active_change.unwrap();
+        assert_eq!((change.id, change.progress.as_str()), (3, "prod-s0-2 catches up"));
     }
 
     #[test]
-    fn the_leader_tells_who_is_behind_and_what_runs() {
-        let mut seen = observed("{storage: {size: 1Gi}}");
-        assert_eq!(Group::of(&seen), None);
-        let mut told = report(0, Role::Primary);
-        told.members[1].heard_ms = Some(30);
-        told.members[2].heard_ms = Some(SILENT_MS + 1);
-        told.members[2].name = "stranger-s0-2".to_owned();
-        told.members[2].caught_up = false;
-        seen.members[0].report = Some(told);
-        let group = Group::of(&seen).unwrap();
-        let figures: Vec<_> = group
+    fn view_marks_lagging_unreachable_and_foreign_members() {
+        let mut shard = observed("{storage: {size: 1Gi}}");
+        assert_eq!(GroupView::of(&shard), None);
+        let mut leader = report(0, Role::Primary);
+        leader.members[1].heard_ms = Some(30);
+        leader.members[2].heard_ms = Some(MAX_SILENCE_MS + 1);
+        leader.members[2].name = "stranger-s0-2".to_owned();
+        leader.members[2].caught_up = false;
+        shard.members[0].report = Some(leader);
+        let group = GroupView::of(&shard).unwrap();
+        let actual: Vec<_> = group
             .members
             .iter()
-            .map(|member| (member.ordinal, member.heard, member.caught_up))
+            .map(|member| (member.ordinal, member.reachable, member.caught_up))
             .collect();
-        assert_eq!(figures, [(Some(0), true, true), (Some(1), true, true), (None, false, false)]);
+        assert_eq!(actual, [(Some(0), true, true), (Some(1), true, true), (None, false, false)]);
     }
 }

@@ -1,6 +1,6 @@
 //! What to do next about the members of a group that runs: scaling, and replacing a member that lost its volume.
 //!
-//! In: the places that there are and that there are to be, and the group as its leader sees it. Out: one [`Change`], or none. One at a
+//! In: the places that there are and that there are to be, and the group as its leader sees it. Out: one [`MemberChange`], or none. One at a
 //! time: what the group can only gain by comes first, what costs it a live voter last, and only while every voter that stays is there.
 //! Absent: safety that an old observation could break; the leader refuses what would cost the quorum.
 
@@ -9,14 +9,14 @@ use std::{cmp::Reverse, fmt};
 use kvfleet_api::admin::{ChangeKind, MemberState};
 
 use super::{
-    budget::Budget,
-    evidence::{Evidence, Place},
-    group::{Group, GroupMember, Running},
+    budget::VoterBudget,
+    input::{PlanInput, MemberSlot},
+    group::{GroupView, GroupMember, ActiveChange},
 };
 
 /// Why the members change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum ChangeCause {
     /// There are to be more, or fewer.
     Scaling,
     /// One lost its data.
@@ -25,14 +25,14 @@ pub enum Cause {
 
 /// What is to be done, or waited for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    pub cause: Cause,
-    pub act: Act,
+pub struct MemberChange {
+    pub cause: ChangeCause,
+    pub action: Action,
 }
 
 /// A call of the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// None yet: for people, what is missing.
     Wait(String),
     /// None before a person has acted: for them, what is so and what to do.
@@ -54,131 +54,131 @@ pub enum Act {
     },
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for Action {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Act::Wait(what) | Act::Halt(what) => formatter.write_str(what),
-            Act::AddLearner { pod, .. } => write!(formatter, "adding {pod} as a learner"),
-            Act::Promote { pod, .. } => write!(formatter, "letting {pod} vote"),
-            Act::Remove { pod, .. } => write!(formatter, "taking {pod} out of the group"),
-            Act::Release { pod } => write!(formatter, "{pod} cannot vouch for its data and puts it aside"),
-            Act::Replace { pod, .. } => write!(formatter, "{pod} lost its data: it takes its own place as a new member"),
+            Action::Wait(message) | Action::Halt(message) => formatter.write_str(message),
+            Action::AddLearner { pod, .. } => write!(formatter, "adding {pod} as a learner"),
+            Action::Promote { pod, .. } => write!(formatter, "letting {pod} vote"),
+            Action::Remove { pod, .. } => write!(formatter, "taking {pod} out of the group"),
+            Action::Release { pod } => write!(formatter, "{pod} cannot vouch for its data and puts it aside"),
+            Action::Replace { pod, .. } => write!(formatter, "{pod} lost its data: it takes its own place as a new member"),
         }
     }
 }
 
 /// Decides. None: the members are those that there are to be.
-pub(super) fn next(evidence: &Evidence, group: &Group) -> Option<Change> {
-    let replacing = |act| Change {
-        cause: Cause::Replacing,
-        act,
+pub(super) fn next(input: &PlanInput, group: &GroupView) -> Option<MemberChange> {
+    let replacing = |action| MemberChange {
+        cause: ChangeCause::Replacing,
+        action,
     };
-    let scaling = |act| Change {
-        cause: Cause::Scaling,
-        act,
+    let scaling = |action| MemberChange {
+        cause: ChangeCause::Scaling,
+        action,
     };
-    if let Some(running) = &group.running {
-        return Some(under_way(evidence, group, running));
+    if let Some(change) = &group.active_change {
+        return Some(await_active(input, group, change));
     }
-    left_over(evidence, group)
-        .or_else(|| gone(evidence, group).map(scaling))
-        .or_else(|| succeeded(evidence, group).map(replacing))
-        .or_else(|| lost(evidence, group).map(replacing))
-        .or_else(|| damaged(evidence, group).map(replacing))
-        .or_else(|| surplus(evidence, group).map(scaling))
-        .or_else(|| learner(group).map(scaling))
-        .or_else(|| newcomer(evidence, group).map(scaling))
-        .or_else(|| leaving(evidence).map(scaling))
-        .or_else(|| blocked(evidence))
+    remove_failed_learner(input, group)
+        .or_else(|| remove_dead_surplus(input, group).map(scaling))
+        .or_else(|| remove_superseded(input, group).map(replacing))
+        .or_else(|| replace_lost(input, group).map(replacing))
+        .or_else(|| release_quarantined(input, group).map(replacing))
+        .or_else(|| remove_surplus(input, group).map(scaling))
+        .or_else(|| promote_learner(group).map(scaling))
+        .or_else(|| add_learner(input, group).map(scaling))
+        .or_else(|| await_pod_removal(input).map(scaling))
+        .or_else(|| blocked(input))
 }
 
 /// What keeps the cluster from growing. Nothing else waits for it.
-pub(super) fn blocked(evidence: &Evidence) -> Option<Change> {
-    let why = evidence.no_growth.clone()?;
-    Some(Change {
-        cause: Cause::Scaling,
-        act: Act::Halt(why),
+pub(super) fn blocked(input: &PlanInput) -> Option<MemberChange> {
+    let message = input.scale_up_blocker.clone()?;
+    Some(MemberChange {
+        cause: ChangeCause::Scaling,
+        action: Action::Halt(message),
     })
 }
 
-fn wanted(evidence: &Evidence) -> impl Iterator<Item = &Place> {
-    evidence.places.iter().take(usize::try_from(evidence.desired).unwrap_or(usize::MAX))
+fn desired_slots(input: &PlanInput) -> impl Iterator<Item = &MemberSlot> {
+    input.slots.iter().take(usize::try_from(input.desired).unwrap_or(usize::MAX))
 }
 
 /// Who is heard at the place of a pod.
-fn heard_at(evidence: &Evidence, pod: &str) -> Option<(u64, MemberState)> {
-    evidence.places.iter().find(|place| place.pod == pod)?.heard
+fn reported_by(input: &PlanInput, pod: &str) -> Option<(u64, MemberState)> {
+    input.slots.iter().find(|slot| slot.pod == pod)?.reported
 }
 
-fn remove(member: &GroupMember) -> Act {
-    Act::Remove {
+fn remove(member: &GroupMember) -> Action {
+    Action::Remove {
         pod: member.pod.clone(),
         id: member.id,
     }
 }
 
 /// The change that runs is waited for, unless it waits itself for a newcomer that has failed by now: the leader would do so for a minute.
-fn under_way(evidence: &Evidence, group: &Group, running: &Running) -> Change {
-    let replaces = running.kind == ChangeKind::Replace;
-    let newcomer = group
+fn await_active(input: &PlanInput, group: &GroupView, change: &ActiveChange) -> MemberChange {
+    let is_replacement = change.kind == ChangeKind::Replace;
+    let replacement = group
         .members
         .iter()
-        .find(|member| replaces && !member.voter && member.id == running.id);
-    Change {
-        cause: if replaces { Cause::Replacing } else { Cause::Scaling },
-        act: newcomer
-            .filter(|learner| has_failed(evidence, learner))
-            .map_or_else(|| Act::Wait(running.progress.clone()), remove),
+        .find(|member| is_replacement && !member.voter && member.id == change.id);
+    MemberChange {
+        cause: if is_replacement { ChangeCause::Replacing } else { ChangeCause::Scaling },
+        action: replacement
+            .filter(|learner| has_failed(input, learner))
+            .map_or_else(|| Action::Wait(change.progress.clone()), remove),
     }
 }
 
 /// A learner that has failed on its way: its name would keep its successor out. It costs no vote.
-fn left_over(evidence: &Evidence, group: &Group) -> Option<Change> {
+fn remove_failed_learner(input: &PlanInput, group: &GroupView) -> Option<MemberChange> {
     let mut learners = group.members.iter().filter(|member| !member.voter && member.ordinal.is_some());
-    let learner = learners.find(|learner| has_failed(evidence, learner))?;
-    let replaces = group.voters().any(|voter| voter.pod == learner.pod);
-    Some(Change {
-        cause: if replaces { Cause::Replacing } else { Cause::Scaling },
-        act: remove(learner),
+    let learner = learners.find(|learner| has_failed(input, learner))?;
+    let is_replacement = group.voters().any(|voter| voter.pod == learner.pod);
+    Some(MemberChange {
+        cause: if is_replacement { ChangeCause::Replacing } else { ChangeCause::Scaling },
+        action: remove(learner),
     })
 }
 
 /// Whether the pod of a learner is there as another member, because the learner's volume was lost, or as one that cannot vouch for its
 /// data.
-fn has_failed(evidence: &Evidence, learner: &GroupMember) -> bool {
-    heard_at(evidence, &learner.pod).is_some_and(|(id, state)| id != learner.id || state == MemberState::Quarantined)
+fn has_failed(input: &PlanInput, learner: &GroupMember) -> bool {
+    reported_by(input, &learner.pod).is_some_and(|(id, state)| id != learner.id || state == MemberState::Quarantined)
 }
 
 /// A member that must go and takes no part any more. Without it the majority is smaller or the same, so nothing has to be waited for, and
 /// nothing may wait for it. One that still answers here is alive, whatever a new leader has heard so far.
-fn gone(evidence: &Evidence, group: &Group) -> Option<Act> {
-    let answers = |member: &GroupMember| {
-        heard_at(evidence, &member.pod)
+fn remove_dead_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
+    let responds = |member: &GroupMember| {
+        reported_by(input, &member.pod)
             .is_some_and(|(id, state)| id == member.id && !matches!(state, MemberState::Quarantined | MemberState::Blank))
     };
-    let mut beyond = group.members.iter().filter(|member| is_beyond(evidence, member));
-    let gone = beyond.find(|member| !member.heard && !answers(member))?;
-    group.knows_who_is_there().then(|| remove(gone))
+    let mut surplus = group.members.iter().filter(|member| is_surplus(input, member));
+    let dead = surplus.find(|member| !member.reachable && !responds(member))?;
+    group.reaches_majority().then(|| remove(dead))
 }
 
 /// A lost voter whose successor votes already: it was let in beside it, not in its place.
-fn succeeded(evidence: &Evidence, group: &Group) -> Option<Act> {
+fn remove_superseded(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let has_successor = |voter: &&GroupMember| {
-        let there = heard_at(evidence, &voter.pod);
-        !voter.heard && voter.ordinal.is_some() && there.is_some_and(|(id, _)| id != voter.id && group.is_voter(id))
+        let reported = reported_by(input, &voter.pod);
+        !voter.reachable && voter.ordinal.is_some() && reported.is_some_and(|(id, _)| id != voter.id && group.is_voter(id))
     };
     group.voters().find(has_successor).map(remove)
 }
 
 /// A voter whose pod is there as another member, because its volume was lost. There is no copy left that could be spared, so only the
 /// leader's own conditions hold: it counts the newcomer when it has caught up, and refuses what the group cannot survive.
-fn lost(evidence: &Evidence, group: &Group) -> Option<Act> {
-    wanted(evidence).find_map(|place| {
-        let (id, state) = place.heard?;
-        let old = group.voters().find(|voter| voter.pod == place.pod && voter.id != id)?;
-        let comes = matches!(state, MemberState::Blank | MemberState::Member) && !group.is_voter(id);
-        comes.then(|| Act::Replace {
-            pod: place.pod.clone(),
+fn replace_lost(input: &PlanInput, group: &GroupView) -> Option<Action> {
+    desired_slots(input).find_map(|slot| {
+        let (id, state) = slot.reported?;
+        let old = group.voters().find(|voter| voter.pod == slot.pod && voter.id != id)?;
+        let can_replace = matches!(state, MemberState::Blank | MemberState::Member) && !group.is_voter(id);
+        can_replace.then(|| Action::Replace {
+            pod: slot.pod.clone(),
             old: old.id,
             new: id,
         })
@@ -187,98 +187,98 @@ fn lost(evidence: &Evidence, group: &Group) -> Option<Act> {
 
 /// A voter that cannot vouch for its data. Its copy may be the last one of something, so all other voters have to be heard and caught up
 /// before it is put aside.
-fn damaged(evidence: &Evidence, group: &Group) -> Option<Act> {
-    let (place, own) = wanted(evidence).find_map(|place| {
-        let (_, state) = place.heard?;
-        let own = group.voters().find(|voter| voter.pod == place.pod)?;
-        (state == MemberState::Quarantined).then_some((place, own))
+fn release_quarantined(input: &PlanInput, group: &GroupView) -> Option<Action> {
+    let (slot, own) = desired_slots(input).find_map(|slot| {
+        let (_, state) = slot.reported?;
+        let own = group.voters().find(|voter| voter.pod == slot.pod)?;
+        (state == MemberState::Quarantined).then_some((slot, own))
     })?;
-    let missing = Budget::within(evidence, group).may_remove(|voter| voter.id == own.id).err();
-    Some(match missing {
-        Some(missing) => Act::Wait(format!(
+    let blocked_by = VoterBudget::with_group(input, group).may_remove(|voter| voter.id == own.id).err();
+    Some(match blocked_by {
+        Some(blocked_by) => Action::Wait(format!(
             "{} cannot vouch for its data and is replaced when all other voters are caught up: waiting for {}",
-            place.pod,
-            missing.awaited()
+            slot.pod,
+            blocked_by.waiting_for()
         )),
-        None => Act::Release { pod: place.pod.clone() },
+        None => Action::Release { pod: slot.pod.clone() },
     })
 }
 
-fn is_beyond(evidence: &Evidence, member: &GroupMember) -> bool {
-    member.ordinal.is_some_and(|ordinal| ordinal >= evidence.desired)
+fn is_surplus(input: &PlanInput, member: &GroupMember) -> bool {
+    member.ordinal.is_some_and(|ordinal| ordinal >= input.desired)
 }
 
 /// A member that must go: the one that contributes least, then the highest. To take out a voter that lives is no emergency, so it
 /// waits until every voter that stays is heard and caught up: otherwise the group would survive fewer losses than before.
-fn surplus(evidence: &Evidence, group: &Group) -> Option<Act> {
-    let beyond = group.members.iter().filter(|member| is_beyond(evidence, member));
-    let next = beyond.min_by_key(|member| (member.voter, member.heard, member.caught_up, Reverse(member.ordinal)))?;
+fn remove_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
+    let surplus = group.members.iter().filter(|member| is_surplus(input, member));
+    let next = surplus.min_by_key(|member| (member.voter, member.reachable, member.caught_up, Reverse(member.ordinal)))?;
     // After a rebuild the only voter may be in any pod. One that stays has to join first.
-    if next.voter && group.voters().all(|voter| is_beyond(evidence, voter)) {
+    if next.voter && group.voters().all(|voter| is_surplus(input, voter)) {
         return None;
     }
     // A member that is alone cannot be given a new volume.
-    if let [last] = evidence.volumes.wanted.as_slice()
+    if let [last] = input.volumes.desired.as_slice()
         && let Some(loss) = &last.loss
-        && evidence.desired == 1
+        && input.desired == 1
         && next.voter
     {
-        return Some(Act::Wait(format!(
+        return Some(Action::Wait(format!(
             "{} stays, because the only volume claim that would be left, {}, {loss}: set spec.replicas to 3 until it is replaced",
             next.pod, last.claim
         )));
     }
-    let missing = Budget::within(evidence, group).may_remove(|voter| is_beyond(evidence, voter)).err();
-    match missing {
-        Some(missing) if next.voter => Some(Act::Wait(format!(
+    let blocked_by = VoterBudget::with_group(input, group).may_remove(|voter| is_surplus(input, voter)).err();
+    match blocked_by {
+        Some(blocked_by) if next.voter => Some(Action::Wait(format!(
             "{} leaves the group when all voters that stay are caught up: waiting for {}",
             next.pod,
-            missing.awaited()
+            blocked_by.waiting_for()
         ))),
         _ => Some(remove(next)),
     }
 }
 
 /// The learner that is on its way. One that can vote comes before one that is not heard.
-fn learner(group: &Group) -> Option<Act> {
+fn promote_learner(group: &GroupView) -> Option<Action> {
     let learners = group.members.iter().filter(|member| !member.voter && member.ordinal.is_some());
-    let learner = learners.min_by_key(|learner| (!learner.heard, !learner.caught_up, learner.ordinal))?;
+    let learner = learners.min_by_key(|learner| (!learner.reachable, !learner.caught_up, learner.ordinal))?;
     let pod = learner.pod.clone();
-    if !learner.heard {
-        return Some(Act::Wait(format!("{pod} is a learner and is not heard")));
+    if !learner.reachable {
+        return Some(Action::Wait(format!("{pod} is a learner and is not heard")));
     }
     if !learner.caught_up {
-        return Some(Act::Wait(format!("{pod} is a learner and catches up")));
+        return Some(Action::Wait(format!("{pod} is a learner and catches up")));
     }
     if group.voters().any(|voter| voter.pod == pod) {
         // It takes the place of that voter, not one beside it, as soon as its pod says that it is this learner.
-        return Some(Act::Wait(format!("waiting to hear from {pod}, which replaces a lost member")));
+        return Some(Action::Wait(format!("waiting to hear from {pod}, which replaces a lost member")));
     }
-    Some(Act::Promote { pod, id: learner.id })
+    Some(Action::Promote { pod, id: learner.id })
 }
 
 /// The next pod that belongs to no member yet. One whose member was removed sets its data aside and is blank, under a new id, in a moment.
-fn newcomer(evidence: &Evidence, group: &Group) -> Option<Act> {
-    let missing = wanted(evidence).filter(|place| !group.members.iter().any(|member| member.pod == place.pod));
+fn add_learner(input: &PlanInput, group: &GroupView) -> Option<Action> {
+    let missing = desired_slots(input).filter(|slot| !group.members.iter().any(|member| member.pod == slot.pod));
     // One that cannot start, or is still terminating on a lost node, lets the others go first.
-    let place = missing.min_by_key(|place| place.heard.is_none() && place.is(|run| run.blocked || run.going))?;
-    Some(match place.heard {
-        Some((id, MemberState::Blank)) => Act::AddLearner {
-            pod: place.pod.clone(),
+    let slot = missing.min_by_key(|slot| slot.reported.is_none() && slot.pod_is(|flags| flags.blocked || flags.terminating))?;
+    Some(match slot.reported {
+        Some((id, MemberState::Blank)) => Action::AddLearner {
+            pod: slot.pod.clone(),
             id,
         },
-        Some((_, MemberState::Quarantined)) => Act::Release { pod: place.pod.clone() },
-        _ => Act::Wait(format!("waiting to hear that {} is blank", place.pod)),
+        Some((_, MemberState::Quarantined)) => Action::Release { pod: slot.pod.clone() },
+        _ => Action::Wait(format!("waiting to hear that {} is blank", slot.pod)),
     })
 }
 
 /// A pod that has left the group and not yet the cluster.
-fn leaving(evidence: &Evidence) -> Option<Act> {
-    let place = evidence
-        .places
-        .get(usize::try_from(evidence.desired).unwrap_or(usize::MAX)..)?
+fn await_pod_removal(input: &PlanInput) -> Option<Action> {
+    let slot = input
+        .slots
+        .get(usize::try_from(input.desired).unwrap_or(usize::MAX)..)?
         .first()?;
-    Some(Act::Wait(format!("{} has left the group; its pod goes", place.pod)))
+    Some(Action::Wait(format!("{} has left the group; its pod goes", slot.pod)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::cluster::observe::{
 };
 
 /// Records images as soon as one member reports, not only when all are ready: a cluster may be hibernated while it is degraded.
-pub(super) fn advance(observed: &Observed, wanted: &Template, rollout: &mut Rollout) {
+pub(super) fn advance(observed: &Observed, desired: &Template, rollout: &mut Rollout) {
     let images = &mut rollout.images;
     let old = release_0_1::reported(observed).filter(|(_, report)| report.predates_feature_levels());
     for image in old.map(|(image, _)| image).chain(release_0_1::inherited_image(observed)) {
@@ -34,18 +34,18 @@ pub(super) fn advance(observed: &Observed, wanted: &Template, rollout: &mut Roll
             format: report.format,
         });
     }
-    if release_0_1::is_image(observed, &wanted.image) {
+    if release_0_1::is_image(observed, &desired.image) {
         return;
     }
     // From here on any pod may have migrated its data, whether or not it has said so.
     rollout.last_good.take_if(|good| release_0_1::is_image(observed, &good.image));
-    if newer().any(|(image, _)| image == wanted.image) {
-        rollout.last_good.get_or_insert_with(|| wanted.clone());
+    if newer().any(|(image, _)| image == desired.image) {
+        rollout.last_good.get_or_insert_with(|| desired.clone());
     }
 }
 
 /// Why an image of 0.1.0 cannot run any more, if a newer one has run since.
-pub(super) fn refusal(images: &[KnownImage], image: &str) -> Option<String> {
+pub(super) fn rejection(images: &[KnownImage], image: &str) -> Option<String> {
     let newer = images.last().filter(|last| last.highest_level > LEVEL && last.image != image)?;
     Some(format!(
         "the image {image} is not rolled out: it is kvnode 0.1.0, which cannot open the data that {} has migrated. Set spec.image to \

@@ -1,12 +1,12 @@
 //! What to do next about `spec.rebuild`: choose the survivor, fence the others, tell the survivor, each recorded in status before it is done.
 //!
-//! In: the record in status and what the members say. Out: one [`Act`]. Only a request that status has accepted is carried out
+//! In: the record in status and what the members say. Out: one [`Action`]. Only a request that status has accepted is carried out
 //! (`status::rebuild`). Absent: growing the new group of one, which the rules for members do as for any other.
 
 use kvfleet_api::admin::{self, MemberReport, MemberState, Role};
 use kvfleet_crds::cluster::{RebuildPhase, RebuildSource, RebuildStatus};
 
-use crate::cluster::observe::{Member, Observed, members::primary, set};
+use crate::cluster::observe::{Member, Observed, members::primary, sizing};
 use crate::cluster::shard::shard;
 
 const TERM_STEP: u64 = admin::Rebuild::TERM_STEP;
@@ -15,7 +15,7 @@ const TERM_STEP: u64 = admin::Rebuild::TERM_STEP;
 const HAS_QUORUM: &str = "a majority of the voters is there, so lost members are replaced without losing data";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// Nothing yet: for people, what is missing.
     Wait(String),
     /// Record that the request is never carried out, and why. A fence that may stand is taken back first.
@@ -25,20 +25,20 @@ pub enum Act {
     /// Write the fence, and delete these pods so that they start with it.
     Fence { source: RebuildSource, pods: Vec<String> },
     /// Tell the survivor.
-    Order(RebuildSource),
+    Start(RebuildSource),
     /// Record that the new group runs under this leader.
     Complete { founder: u64 },
 }
 
-impl std::fmt::Display for Act {
+impl std::fmt::Display for Action {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Act::Wait(what) => formatter.write_str(what),
-            Act::Refuse(why) => write!(formatter, "spec.rebuild is refused: {why}; remove the field, or correct it"),
-            Act::Choose(source) => write!(formatter, "{} is the most advanced survivor", source.pod),
-            Act::Fence { source, .. } => write!(formatter, "the old group is shut out in favour of {}", source.pod),
-            Act::Order(source) => write!(formatter, "{} restarts as the only voter of the new group", source.pod),
-            Act::Complete { .. } => {
+            Action::Wait(message) => formatter.write_str(message),
+            Action::Refuse(reason) => write!(formatter, "spec.rebuild is refused: {reason}; remove the field, or correct it"),
+            Action::Choose(source) => write!(formatter, "{} is the most advanced survivor", source.pod),
+            Action::Fence { source, .. } => write!(formatter, "the old group is shut out in favour of {}", source.pod),
+            Action::Start(source) => write!(formatter, "{} restarts as the only voter of the new group", source.pod),
+            Action::Complete { .. } => {
                 formatter.write_str("the group is rebuilt, and writes that its survivor lacked are lost; spec.rebuild can be removed")
             }
         }
@@ -46,54 +46,54 @@ impl std::fmt::Display for Act {
 }
 
 /// Decides. None: no rebuild runs, and no member of a replaced group does.
-pub fn next(observed: &Observed) -> Option<Act> {
+pub fn next(observed: &Observed) -> Option<Action> {
     let record = shard(&observed.status).and_then(|shard| shard.rebuild.as_ref());
-    let Some(record) = record else { return returned(observed) };
-    let is_asked = observed.cluster.spec.rebuild.as_ref() == Some(&record.request);
+    let Some(record) = record else { return fence_stale_members(observed) };
+    let is_requested = observed.cluster.spec.rebuild.as_ref() == Some(&record.request);
     match (record.phase, &record.source) {
-        (RebuildPhase::Accepted, _) if is_asked => Some(quorum(observed).unwrap_or_else(|| choose(observed, record))),
-        (RebuildPhase::Fencing, _) if !is_asked => Some(Act::Refuse("it was changed before the survivor was told".to_owned())),
-        (RebuildPhase::Fencing, Some(source)) => Some(quorum(observed).unwrap_or_else(|| carry_on(observed, record.phase, source))),
+        (RebuildPhase::Accepted, _) if is_requested => Some(check_quorum(observed).unwrap_or_else(|| choose(observed, record))),
+        (RebuildPhase::Fencing, _) if !is_requested => Some(Action::Refuse("it was changed before the survivor was told".to_owned())),
+        (RebuildPhase::Fencing, Some(source)) => Some(check_quorum(observed).unwrap_or_else(|| advance(observed, record.phase, source))),
         // The survivor may have been told, so there is no way back while it exists.
-        (RebuildPhase::Rebuilding, Some(source)) => Some(carry_on(observed, record.phase, source)),
-        _ => returned(observed),
+        (RebuildPhase::Rebuilding, Some(source)) => Some(advance(observed, record.phase, source)),
+        _ => fence_stale_members(observed),
     }
 }
 
 /// The report of a member that takes part in a group and is not on its way out.
-fn taking_part(member: &Member) -> Option<&MemberReport> {
-    member.seen.as_ref().filter(|pod| !pod.deleting)?;
+fn active_report(member: &Member) -> Option<&MemberReport> {
+    member.pod_info.as_ref().filter(|pod| !pod.deleting)?;
     member.report.as_ref().filter(|report| report.state == MemberState::Member)
 }
 
 /// What stands in the way where the old group has, or may have, a quorum.
-fn quorum(observed: &Observed) -> Option<Act> {
-    let reports = || observed.members.iter().filter_map(taking_part);
+fn check_quorum(observed: &Observed) -> Option<Action> {
+    let reports = || observed.members.iter().filter_map(active_report);
     let newest = reports().max_by_key(|report| (report.last_log_term, report.last_log_index))?;
     let voters = || newest.members.iter().filter(|member| member.voter);
-    let there = voters().filter(|voter| reports().any(|report| report.id == voter.id));
-    if there.count() * 2 > voters().count() {
-        return Some(Act::Refuse(HAS_QUORUM.to_owned()));
+    let present = voters().filter(|voter| reports().any(|report| report.id == voter.id));
+    if present.count() * 2 > voters().count() {
+        return Some(Action::Refuse(HAS_QUORUM.to_owned()));
     }
     // A member is ready only under a leader with a quorum, whether or not the operator reaches them.
     let serves = |member: &&Member| member.report.as_ref().map_or(member.is_pod_ready(), |report| report.ready);
     let pod = &observed.members.iter().find(serves)?.pod;
-    Some(Act::Wait(format!(
+    Some(Action::Wait(format!(
         "{pod} is ready, so there may be a quorum: nothing is rebuilt while it is"
     )))
 }
 
-fn choose(observed: &Observed, record: &RebuildStatus) -> Act {
+fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
     let mut candidates = Vec::new();
     for pod in &record.request.survivors {
-        let refuse = |why: &str| Act::Refuse(format!("rebuild.survivors names {pod}, which {why}"));
+        let refuse = |reason: &str| Action::Refuse(format!("rebuild.survivors names {pod}, which {reason}"));
         let Some((ordinal, member)) = (0..).zip(&observed.members).find(|(_, member)| member.pod == *pod) else {
             return refuse("is no pod of this shard");
         };
-        if ordinal >= set::desired(observed) {
+        if ordinal >= sizing::desired(observed) {
             return refuse("spec.replicas would remove");
         }
-        match (taking_part(member), member.report.as_ref().map(|report| report.state)) {
+        match (active_report(member), member.report.as_ref().map(|report| report.state)) {
             (Some(report), _) if report.last_log_term.is_some() => candidates.push((pod, report)),
             (Some(report), _) if report.last_log_index.is_some() => {
                 return refuse("runs kvnode 0.1.0, which cannot rebuild (hibernate the cluster, set a newer spec.image, and wake it)");
@@ -101,7 +101,7 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Act {
             (Some(_), _) | (_, Some(MemberState::Blank)) => return refuse("holds no data"),
             (_, Some(MemberState::Quarantined)) => return refuse("is quarantined"),
             _ => {
-                return Act::Wait(format!(
+                return Action::Wait(format!(
                     "waiting to hear from {pod}: if it is lost too, take it out of rebuild.survivors"
                 ));
             }
@@ -112,17 +112,17 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Act {
         .into_iter()
         .max_by_key(|(_, best)| (best.last_log_term, best.last_log_index));
     let Some((pod, report)) = best else {
-        return Act::Refuse("rebuild.survivors is empty".to_owned());
+        return Action::Refuse("rebuild.survivors is empty".to_owned());
     };
     let term = report.term.max(shard(&observed.status).and_then(|shard| shard.term).unwrap_or(0));
-    Act::Choose(RebuildSource {
+    Action::Choose(RebuildSource {
         pod: pod.clone(),
         id: report.id.to_string(),
         term: first_term(term).saturating_add(TERM_STEP),
     })
 }
 
-fn carry_on(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> Act {
+fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> Action {
     let pod = &source.pod;
     let survivor = observed.members.iter().find(|member| member.pod == *pod);
     let Some(report) = survivor
@@ -133,42 +133,42 @@ fn carry_on(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) ->
             RebuildPhase::Rebuilding => "delete its volume claim and its pod, which ends this rebuild",
             _ => "take it out of rebuild.survivors",
         };
-        return Act::Wait(format!(
+        return Action::Wait(format!(
             "waiting to hear from {pod}, which the group is rebuilt from: if its data is permanently lost, {remedy}"
         ));
     };
     if report.term >= source.term {
         return match report.role {
-            Some(Role::Primary) => Act::Complete { founder: report.id },
-            _ => Act::Wait(format!("waiting for {pod} to lead the new group")),
+            Some(Role::Primary) => Action::Complete { founder: report.id },
+            _ => Action::Wait(format!("waiting for {pod} to lead the new group")),
         };
     }
     if report.id.to_string() != source.id || report.state != MemberState::Member {
-        return Act::Refuse(format!("{pod} has lost its data since it was chosen"));
+        return Action::Refuse(format!("{pod} has lost its data since it was chosen"));
     }
     if phase == RebuildPhase::Rebuilding {
-        return Act::Order(source.clone());
+        return Action::Start(source.clone());
     }
     // Silent ones too: a pod on a node that is cut off must not return to the Service as it is.
     // So too one whose claim a person has deleted, although the claim goes with it: spared, it would run on unfenced.
     let may_hold_data = |member: &&Member| member.report.as_ref().is_none_or(|report| report.state != MemberState::Blank);
     let others = observed.members.iter().filter(|member| member.pod != *pod).filter(may_hold_data);
-    Act::Fence {
+    Action::Fence {
         source: source.clone(),
         pods: others.map(|member| member.pod.clone()).collect(),
     }
 }
 
 /// Members of a replaced group that run all the same, because they started while the fence was removed by hand.
-fn returned(observed: &Observed) -> Option<Act> {
+fn fence_stale_members(observed: &Observed) -> Option<Action> {
     let leader = primary(observed)?.0.report.as_ref()?;
     let term = first_term(leader.term);
     let is_old = |report: &MemberReport| {
         report.term < term && report.last_log_term.is_some() && !leader.members.iter().any(|member| member.id == report.id)
     };
-    let old = observed.members.iter().filter(|member| taking_part(member).is_some_and(is_old));
+    let old = observed.members.iter().filter(|member| active_report(member).is_some_and(is_old));
     let pods: Vec<String> = old.map(|member| member.pod.clone()).collect();
-    (!pods.is_empty()).then(|| Act::Fence {
+    (!pods.is_empty()).then(|| Action::Fence {
         source: RebuildSource {
             pod: leader.name.clone(),
             id: leader.id.to_string(),

@@ -1,6 +1,6 @@
 //! Which pod is restarted next, so that every member runs the present spec.
 //!
-//! In: [`Evidence`] of a group that needs no other change. Out: a [`Restart`], or none. One pod at a time, as the [`Budget`] allows: a
+//! In: [`PlanInput`] of a group that needs no other change. Out: a [`Restart`], or none. One pod at a time, as the [`VoterBudget`] allows: a
 //! spec that does not work stops at its first pod. The primary goes last, after it has handed over. Absent: what becomes of a template that
 //! fails ([`super::rollout`]).
 
@@ -9,20 +9,20 @@ use std::fmt;
 use kvfleet_api::admin::MemberState;
 
 use super::{
-    budget::{Blocked, Budget},
-    evidence::{Evidence, Place},
+    budget::{BlockedBy, VoterBudget},
+    input::{PlanInput, MemberSlot},
 };
 
 /// A rolling restart that is not at its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restart {
-    pub act: Act,
+    pub action: Action,
     /// The pods that are still to be restarted, beside the one that the act is about.
-    pub others: Vec<String>,
+    pub remaining: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// None yet: for people, what is missing.
     Wait(String),
     /// None before a person has acted or the window opens: for people, what is so and what to do.
@@ -32,125 +32,125 @@ pub enum Act {
     /// The pod goes in any case: its member is down, and the present spec may mend that.
     Delete(String),
     /// The primary lets another member lead.
-    HandOver(String),
+    TransferLeadership(String),
     /// These pods hold nothing and did not come up: they are made again from the set's template.
-    Remake(Vec<String>),
+    Recreate(Vec<String>),
 }
 
 impl fmt::Display for Restart {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.act {
-            Act::Wait(what) | Act::Halt(what) => formatter.write_str(what)?,
-            Act::Evict(pod) | Act::Delete(pod) => write!(formatter, "restarting {pod}")?,
-            Act::HandOver(pod) => write!(formatter, "{pod} hands over its leadership")?,
-            Act::Remake(pods) => write!(formatter, "recreating {}, which did not come up", pods.join(", "))?,
+        match &self.action {
+            Action::Wait(message) | Action::Halt(message) => formatter.write_str(message)?,
+            Action::Evict(pod) | Action::Delete(pod) => write!(formatter, "restarting {pod}")?,
+            Action::TransferLeadership(pod) => write!(formatter, "{pod} hands over its leadership")?,
+            Action::Recreate(pods) => write!(formatter, "recreating {}, which did not come up", pods.join(", "))?,
         }
-        match self.others.is_empty() {
+        match self.remaining.is_empty() {
             true => Ok(()),
-            false => write!(formatter, "; still to be restarted: {}", self.others.join(", ")),
+            false => write!(formatter, "; still to be restarted: {}", self.remaining.join(", ")),
         }
     }
 }
 
 /// Pods that no edit of the spec would reach otherwise.
-pub(super) fn remake(evidence: &Evidence) -> Option<Restart> {
-    let mut pods = evidence.expendable.clone();
-    pods.retain(|pod| !evidence.volumes.goes_with(pod));
-    pods.retain(|pod| !evidence.fenced.contains(pod));
+pub(super) fn recreate(input: &PlanInput) -> Option<Restart> {
+    let mut pods = input.recreatable.clone();
+    pods.retain(|pod| !input.volumes.is_deleted_with(pod));
+    pods.retain(|pod| !input.fenced.contains(pod));
     (!pods.is_empty()).then(|| Restart {
-        act: Act::Remake(pods),
-        others: Vec::new(),
+        action: Action::Recreate(pods),
+        remaining: Vec::new(),
     })
 }
 
 /// An outdated pod that is down, which the present spec may mend. A change of members may be waiting for it.
-pub(super) fn revive(evidence: &Evidence) -> Option<Restart> {
-    if evidence.no_restart.is_some() {
+pub(super) fn restart_failed(input: &PlanInput) -> Option<Restart> {
+    if input.restart_hold.is_some() {
         return None;
     }
     // Not before the last one that was restarted so runs: it may fit on no node. What a pod has in memory goes with it, and may be what a majority
     // needs.
-    let present_run = evidence
-        .places
+    let updated_pods_run = input
+        .slots
         .iter()
-        .all(|place| place.is(|run| !run.going && (run.outdated || run.running)));
-    let keeps_data = |place: &&Place| !evidence.volumes.goes_with(&place.pod);
-    let blocked = outdated(evidence)
+        .all(|slot| slot.pod_is(|flags| !flags.terminating && (flags.outdated || flags.running)));
+    let keeps_data = |slot: &&MemberSlot| !input.volumes.is_deleted_with(&slot.pod);
+    let blocked = outdated(input)
         .filter(keeps_data)
-        .filter(|place| !evidence.fenced.contains(&place.pod))
-        .find(|place| place.heard.is_none() && place.is(|run| run.blocked));
-    if let Some(place) = blocked.filter(|_| present_run && !evidence.in_memory) {
-        return Some(with_others(evidence, Act::Delete(place.pod.clone())));
+        .filter(|slot| !input.fenced.contains(&slot.pod))
+        .find(|slot| slot.reported.is_none() && slot.pod_is(|flags| flags.blocked));
+    if let Some(slot) = blocked.filter(|_| updated_pods_run && !input.in_memory) {
+        return Some(with_remaining(input, Action::Delete(slot.pod.clone())));
     }
-    let members = &evidence.group.as_ref()?.members;
-    let is_cut_off = |place: &Place| {
-        let is_own = |id| place.heard.is_none_or(|heard| heard == (id, MemberState::Member));
+    let members = &input.group.as_ref()?.members;
+    let is_unreachable = |slot: &MemberSlot| {
+        let is_own = |id| slot.reported.is_none_or(|reported| reported == (id, MemberState::Member));
         members
             .iter()
-            .any(|member| member.pod == place.pod && !member.heard && is_own(member.id))
+            .any(|member| member.pod == slot.pod && !member.reachable && is_own(member.id))
     };
-    let budget = Budget::of(evidence);
-    let mut down = outdated(evidence)
+    let budget = VoterBudget::of(input);
+    let mut down = outdated(input)
         .filter(keeps_data)
-        .filter(|place| place.is(|run| !run.ready && !run.going) && is_cut_off(place));
-    let place = down.find(|place| budget.may_lose(&place.pod).is_ok())?;
-    Some(with_others(evidence, Act::Delete(place.pod.clone())))
+        .filter(|slot| slot.pod_is(|flags| !flags.ready && !flags.terminating) && is_unreachable(slot));
+    let slot = down.find(|slot| budget.may_stop(&slot.pod).is_ok())?;
+    Some(with_remaining(input, Action::Delete(slot.pod.clone())))
 }
 
 /// Decides. None: every pod is as the spec says.
-pub(super) fn next(evidence: &Evidence) -> Option<Restart> {
-    let restarts = |place: &Place| evidence.restarting.as_ref() == Some(&place.pod);
-    let leads = |place: &Place| evidence.leader.as_ref() == Some(&place.pod);
+pub(super) fn next(input: &PlanInput) -> Option<Restart> {
+    let is_restarting = |slot: &MemberSlot| input.restarting.as_ref() == Some(&slot.pod);
+    let is_leader = |slot: &MemberSlot| input.leader.as_ref() == Some(&slot.pod);
     // One that is on record and still there was not evicted after all; one that is not ready would keep all others waiting.
-    let next = outdated(evidence)
+    let next = outdated(input)
         .rev()
-        .min_by_key(|place| (!restarts(place), place.is(|run| run.ready && !run.going), leads(place)));
-    let act = match (&evidence.restarting, &evidence.no_restart) {
-        (Some(pod), _) if !next.is_some_and(restarts) => Act::Wait(format!("{pod} restarts")),
-        (_, Some(why)) => Act::Halt(why.clone()),
-        (_, None) => take_down(evidence, next?),
+        .min_by_key(|slot| (!is_restarting(slot), slot.pod_is(|flags| flags.ready && !flags.terminating), is_leader(slot)));
+    let action = match (&input.restarting, &input.restart_hold) {
+        (Some(pod), _) if !next.is_some_and(is_restarting) => Action::Wait(format!("{pod} restarts")),
+        (_, Some(message)) => Action::Halt(message.clone()),
+        (_, None) => take_down(input, next?),
     };
-    Some(with_others(evidence, act))
+    Some(with_remaining(input, action))
 }
 
-fn take_down(evidence: &Evidence, place: &Place) -> Act {
-    let pod = place.pod.clone();
-    if place.is(|run| run.going) {
-        return Act::Wait(format!("{pod} restarts"));
+fn take_down(input: &PlanInput, slot: &MemberSlot) -> Action {
+    let pod = slot.pod.clone();
+    if slot.pod_is(|flags| flags.terminating) {
+        return Action::Wait(format!("{pod} restarts"));
     }
-    if let Err(blocked) = Budget::of(evidence).may_lose(&pod) {
-        let why = format!("the restart of members waits {blocked}");
-        return if matches!(blocked, Blocked::Fenced(_)) {
-            Act::Halt(why)
+    if let Err(blocked) = VoterBudget::of(input).may_stop(&pod) {
+        let message = format!("the restart of members waits {blocked}");
+        return if matches!(blocked, BlockedBy::Fenced(_)) {
+            Action::Halt(message)
         } else {
-            Act::Wait(why)
+            Action::Wait(message)
         };
     }
-    let is_alone = evidence.group.as_ref().is_some_and(|group| group.voters().count() == 1);
-    if evidence.in_memory && is_alone {
-        return Act::Halt(format!(
+    let is_alone = input.group.as_ref().is_some_and(|group| group.voters().count() == 1);
+    if input.in_memory && is_alone {
+        return Action::Halt(format!(
             "{pod} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to give the data up"
         ));
     }
-    match evidence.leader.as_ref() == Some(&pod) && !is_alone {
-        true => Act::HandOver(pod),
-        false => Act::Evict(pod),
+    match input.leader.as_ref() == Some(&pod) && !is_alone {
+        true => Action::TransferLeadership(pod),
+        false => Action::Evict(pod),
     }
 }
 
-fn outdated(evidence: &Evidence) -> impl DoubleEndedIterator<Item = &Place> {
-    evidence.places.iter().filter(|place| place.is(|run| run.outdated))
+fn outdated(input: &PlanInput) -> impl DoubleEndedIterator<Item = &MemberSlot> {
+    input.slots.iter().filter(|slot| slot.pod_is(|flags| flags.outdated))
 }
 
-fn with_others(evidence: &Evidence, act: Act) -> Restart {
-    let chosen = match &act {
-        Act::Evict(pod) | Act::Delete(pod) | Act::HandOver(pod) => Some(pod),
-        Act::Wait(_) | Act::Halt(_) | Act::Remake(_) => evidence.restarting.as_ref(),
+fn with_remaining(input: &PlanInput, action: Action) -> Restart {
+    let chosen = match &action {
+        Action::Evict(pod) | Action::Delete(pod) | Action::TransferLeadership(pod) => Some(pod),
+        Action::Wait(_) | Action::Halt(_) | Action::Recreate(_) => input.restarting.as_ref(),
     };
-    let others = outdated(evidence).map(|place| place.pod.clone());
+    let remaining = outdated(input).map(|slot| slot.pod.clone());
     Restart {
-        others: others.filter(|pod| Some(pod) != chosen).collect(),
-        act,
+        remaining: remaining.filter(|pod| Some(pod) != chosen).collect(),
+        action,
     }
 }
 
@@ -160,121 +160,121 @@ mod tests {
 
     use super::*;
     use crate::cluster::plan::{
-        evidence::Run,
+        input::PodFlags,
         fixtures::{self, member},
-        group::Group,
+        group::GroupView,
     };
 
-    const GOOD: Run = Run {
+    const GOOD: PodFlags = PodFlags {
         outdated: false,
         ready: true,
         running: true,
         blocked: false,
-        going: false,
+        terminating: false,
     };
-    const OLD: Run = Run { outdated: true, ..GOOD };
-    const DOWN: Run = Run { ready: false, ..GOOD };
+    const OLD: PodFlags = PodFlags { outdated: true, ..GOOD };
+    const DOWN: PodFlags = PodFlags { ready: false, ..GOOD };
 
     /// Members that all are well and follow `p1`, in pods like these.
-    fn seen(runs: &[Run]) -> Evidence {
-        let ids = 1..=runs.len() as u64;
-        let heard: Vec<_> = ids.clone().map(|id| Some((id, MemberState::Member))).collect();
-        let mut evidence = fixtures::evidence(Formation::Formed, &heard);
-        for (place, run) in evidence.places.iter_mut().zip(runs) {
-            place.run = Some(*run);
+    fn group_of(pods: &[PodFlags]) -> PlanInput {
+        let ids = 1..=pods.len() as u64;
+        let reported: Vec<_> = ids.clone().map(|id| Some((id, MemberState::Member))).collect();
+        let mut input = fixtures::plan_input(Formation::Formed, &reported);
+        for (slot, flags) in input.slots.iter_mut().zip(pods) {
+            slot.flags = Some(*flags);
         }
         let members = ids.map(|id| member(id as u32 - 1, id, true)).collect();
-        evidence.group = Some(Group { members, running: None });
-        evidence.leader = Some("p1".to_owned());
-        evidence
+        input.group = Some(GroupView { members, active_change: None });
+        input.leader = Some("p1".to_owned());
+        input
     }
 
-    fn act(evidence: &Evidence) -> Option<Act> {
-        revive(evidence).or_else(|| next(evidence)).map(|restart| restart.act)
+    fn next_action(input: &PlanInput) -> Option<Action> {
+        restart_failed(input).or_else(|| next(input)).map(|restart| restart.action)
     }
 
-    fn evict(pod: &str) -> Option<Act> {
-        Some(Act::Evict(pod.to_owned()))
+    fn evict(pod: &str) -> Option<Action> {
+        Some(Action::Evict(pod.to_owned()))
     }
 
-    fn waits(evidence: &Evidence, on: &str) {
-        let told = act(evidence).unwrap();
-        assert!(matches!(&told, Act::Wait(what) if what.contains(on)), "{told:?}");
+    fn assert_waits(input: &PlanInput, fragment: &str) {
+        let actual = next_action(input).unwrap();
+        assert!(matches!(&actual, Action::Wait(message) if message.contains(fragment)), "{actual:?}");
     }
 
     #[test]
-    fn followers_go_one_after_the_other_and_the_primary_last() {
-        assert_eq!(act(&seen(&[GOOD; 3])), None);
-        assert_eq!(act(&seen(&[OLD, OLD, OLD])), evict("p2"));
-        assert_eq!(act(&seen(&[OLD, OLD, GOOD])), evict("p0"));
-        assert_eq!(act(&seen(&[GOOD, OLD, GOOD])), Some(Act::HandOver("p1".to_owned())));
-        assert_eq!(act(&seen(&[OLD])), evict("p0"), "one that is alone goes, too");
-        let told = next(&seen(&[OLD, OLD, OLD])).unwrap().to_string();
-        assert_eq!(told, "restarting p2; still to be restarted: p0, p1");
+    fn followers_restart_in_sequence_and_primary_last() {
+        assert_eq!(next_action(&group_of(&[GOOD; 3])), None);
+        assert_eq!(next_action(&group_of(&[OLD, OLD, OLD])), evict("p2"));
+        assert_eq!(next_action(&group_of(&[OLD, OLD, GOOD])), evict("p0"));
+        assert_eq!(next_action(&group_of(&[GOOD, OLD, GOOD])), Some(Action::TransferLeadership("p1".to_owned())));
+        assert_eq!(next_action(&group_of(&[OLD])), evict("p0"), "one that is alone goes, too");
+        let actual = next(&group_of(&[OLD, OLD, OLD])).unwrap().to_string();
+        assert_eq!(actual, "restarting p2; still to be restarted: p0, p1");
     }
 
     /// A spec that does not work stops at its first pod.
     #[test]
-    fn no_member_goes_while_another_is_missing() {
-        waits(&seen(&[OLD, OLD, DOWN]), "p2 is ready");
-        waits(&seen(&[OLD, OLD, Run { going: true, ..GOOD }]), "p2 is ready");
-        let mut evidence = seen(&[OLD, OLD, GOOD]);
-        evidence.restarting = Some("p2".to_owned());
-        waits(&evidence, "p2 restarts");
-        evidence = seen(&[OLD, OLD, GOOD]);
-        evidence.places[2].run = None;
-        waits(&evidence, "p2 is ready");
-        for (heard, caught_up) in [(false, true), (true, false)] {
-            evidence = seen(&[OLD, OLD, GOOD]);
-            let behind = &mut evidence.group.as_mut().unwrap().members[2];
-            (behind.heard, behind.caught_up) = (heard, caught_up);
-            waits(&evidence, "p2 has caught up");
+    fn no_restart_while_another_member_is_down() {
+        assert_waits(&group_of(&[OLD, OLD, DOWN]), "p2 is ready");
+        assert_waits(&group_of(&[OLD, OLD, PodFlags { terminating: true, ..GOOD }]), "p2 is ready");
+        let mut input = group_of(&[OLD, OLD, GOOD]);
+        input.restarting = Some("p2".to_owned());
+        assert_waits(&input, "p2 restarts");
+        input = group_of(&[OLD, OLD, GOOD]);
+        input.slots[2].flags = None;
+        assert_waits(&input, "p2 is ready");
+        for (reported, caught_up) in [(false, true), (true, false)] {
+            input = group_of(&[OLD, OLD, GOOD]);
+            let lagging = &mut input.group.as_mut().unwrap().members[2];
+            (lagging.reachable, lagging.caught_up) = (reported, caught_up);
+            assert_waits(&input, "p2 has caught up");
         }
-        evidence = seen(&[OLD, OLD, GOOD]);
-        evidence.leader = None;
-        waits(&evidence, "primary");
+        input = group_of(&[OLD, OLD, GOOD]);
+        input.leader = None;
+        assert_waits(&input, "primary");
     }
 
     #[test]
-    fn a_restart_ends_with_the_last_pod_ready() {
-        let mut evidence = seen(&[GOOD, DOWN, GOOD]);
-        assert_eq!(act(&evidence), None, "that is no restart");
-        evidence.restarting = Some("p1".to_owned());
-        waits(&evidence, "p1 restarts");
+    fn rollout_waits_for_last_restarted_pod() {
+        let mut input = group_of(&[GOOD, DOWN, GOOD]);
+        assert_eq!(next_action(&input), None, "that is no restart");
+        input.restarting = Some("p1".to_owned());
+        assert_waits(&input, "p1 restarts");
     }
 
     /// More memory for members that end for want of it must reach them.
     #[test]
-    fn a_process_that_ends_again_and_again_gets_the_present_spec_at_once() {
-        let failing = Run {
+    fn crash_looping_pod_is_updated_immediately() {
+        let failing = PodFlags {
             blocked: true,
             running: false,
             ..DOWN
         };
-        let old = Run { outdated: true, ..failing };
-        let silent = |runs: &[Run]| {
-            let mut evidence = seen(runs);
-            for place in evidence.places.iter_mut().filter(|place| place.is(|run| run.blocked)) {
-                place.heard = None;
+        let old = PodFlags { outdated: true, ..failing };
+        let unresponsive = |pods: &[PodFlags]| {
+            let mut input = group_of(pods);
+            for slot in input.slots.iter_mut().filter(|slot| slot.pod_is(|flags| flags.blocked)) {
+                slot.reported = None;
             }
-            evidence
+            input
         };
         // All end so, and none is ready: the first with the present spec runs, and waits for a quorum.
-        let mut evidence = silent(&[old, old, DOWN]);
-        assert_eq!(act(&evidence), Some(Act::Delete("p0".to_owned())));
-        evidence.in_memory = true;
-        waits(&evidence, "p1 is ready");
+        let mut input = unresponsive(&[old, old, DOWN]);
+        assert_eq!(next_action(&input), Some(Action::Delete("p0".to_owned())));
+        input.in_memory = true;
+        assert_waits(&input, "p1 is ready");
         // The present spec does not start either.
-        waits(&silent(&[OLD, old, failing]), "p2 is ready");
+        assert_waits(&unresponsive(&[OLD, old, failing]), "p2 is ready");
         // Something beside the member fails, which answers itself.
-        assert_eq!(act(&seen(&[old, OLD, GOOD])), evict("p0"));
-        waits(&seen(&[old, OLD, DOWN]), "p2 is ready");
+        assert_eq!(next_action(&group_of(&[old, OLD, GOOD])), evict("p0"));
+        assert_waits(&group_of(&[old, OLD, DOWN]), "p2 is ready");
     }
 
     #[test]
-    fn the_only_copy_in_memory_is_a_persons_to_give_up() {
-        let mut evidence = seen(&[OLD]);
-        evidence.in_memory = true;
-        assert!(matches!(act(&evidence), Some(Act::Halt(what)) if what.contains("only copy")));
+    fn sole_in_memory_member_is_not_restarted() {
+        let mut input = group_of(&[OLD]);
+        input.in_memory = true;
+        assert!(matches!(next_action(&input), Some(Action::Halt(message)) if message.contains("only copy")));
     }
 }

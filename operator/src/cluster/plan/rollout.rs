@@ -5,12 +5,12 @@
 //! ([`super::restart`]).
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_crds::cluster::{KnownImage, Restarting, Rollout, Stuck, Template};
+use kvfleet_crds::cluster::{KnownImage, RestartStatus, Rollout, StuckStatus, Template};
 
-use super::{group::Group, migration};
+use super::{group::GroupView, migration};
 use crate::cluster::observe::{
-    Member, Observed, SeenPod,
-    obstacles::Obstacle,
+    Member, Observed, PodInfo,
+    blockers::PodBlocker,
     pod_state::PodState,
     pods::{is_outdated, template_image},
     release_0_1,
@@ -20,14 +20,14 @@ use crate::cluster::shard::shard;
 use crate::cluster::window::Window;
 
 /// A new pod may be unschedulable for this long in an ordinary start, while its volume is bound.
-const BLOCKED_SECONDS: i64 = 10;
+const BLOCKED_TIMEOUT_SECONDS: i64 = 10;
 /// An eviction shows within this, and a StatefulSet makes a pod within this, unless the request is refused.
-const REQUEST_SECONDS: i64 = 30;
+const REQUEST_TIMEOUT_SECONDS: i64 = 30;
 /// A pod whose member has not reached its leader after this has failed.
-pub(super) const START_SECONDS: i64 = 60;
+pub(super) const START_TIMEOUT_SECONDS: i64 = 60;
 /// A restarted member that is not ready after this is missing like any other.
-const RESTART_SECONDS: i64 = 120;
-const KNOWN_IMAGES: usize = 4;
+const RESTART_TIMEOUT_SECONDS: i64 = 120;
+const MAX_KNOWN_IMAGES: usize = 4;
 
 /// The record in status.
 pub fn recorded(observed: &Observed) -> Option<&Rollout> {
@@ -35,31 +35,31 @@ pub fn recorded(observed: &Observed) -> Option<&Rollout> {
 }
 
 /// Why the rollout of this generation has stopped, if it has.
-pub fn stuck(observed: &Observed) -> Option<&Stuck> {
+pub fn stuck(observed: &Observed) -> Option<&StuckStatus> {
     let stuck = recorded(observed)?.stuck.as_ref();
     stuck.filter(|stuck| Some(stuck.generation) == observed.cluster.metadata.generation)
 }
 
 /// For people: what is wrong, and what to do.
 pub fn stuck_message(observed: &Observed) -> Option<String> {
-    let Stuck { pod, cause, hash, .. } = stuck(observed)?;
+    let StuckStatus { pod, cause, hash, .. } = stuck(observed)?;
     let Some(pod) = pod else { return Some(cause.clone()) };
-    let lost = fallback(observed, hash).map_or("", |_| ", and a lost pod returns on the last good template");
+    let fallback_hint = fallback(observed, hash).map_or("", |_| ", and a lost pod returns on the last good template");
     Some(format!(
-        "the rollout stopped at {pod}: {cause}. No other member is restarted{lost}. Correct the spec, or set \
+        "the rollout stopped at {pod}: {cause}. No other member is restarted{fallback_hint}. Correct the spec, or set \
          spec.maintenance.restartedAt to try again"
     ))
 }
 
 /// Why no restart may begin, for people.
-pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
+pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
     if !release_0_1::migrated_too_early(observed).is_empty() {
         return Some("no member is restarted while some run kvnode 0.1.0 and others a newer version".to_owned());
     }
     if needs_fix(observed, hash) {
         return stuck_message(observed);
     }
-    stuck_message(observed).or_else(|| turn(observed, hash)).or_else(|| {
+    stuck_message(observed).or_else(|| wait_for_earlier_shard(observed, hash)).or_else(|| {
         let window = observed.cluster.spec.maintenance.window.as_ref()?;
         (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
             let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
@@ -74,19 +74,19 @@ pub(super) fn hold(observed: &Observed, hash: &str) -> Option<String> {
 /// that never ran does not count: it may only be waiting for a drained node.
 fn needs_fix(observed: &Observed, hash: &str) -> bool {
     let fenced = &observed.cluster.spec.maintenance.fenced_members;
-    let crashes = |pod: &SeenPod| matches!(pod.state, PodState::Blocked(_)) && !pod.ready && !pod.never_ran && !pod.deleting;
-    let silent = observed
+    let crashes = |pod: &PodInfo| matches!(pod.state, PodState::Blocked(_)) && !pod.ready && !pod.never_ran && !pod.deleting;
+    let unresponsive = observed
         .members
         .iter()
         .filter(|member| member.report.is_none() && !fenced.contains(&member.pod));
-    silent
-        .filter_map(|member| member.seen.as_ref())
+    unresponsive
+        .filter_map(|member| member.pod_info.as_ref())
         .any(|pod| crashes(pod) && is_outdated(observed, pod, hash))
 }
 
 /// Shards roll in turn, so that a template that fails costs one member of the cluster.
-fn turn(observed: &Observed, hash: &str) -> Option<String> {
-    let earlier = observed.others.iter().find(|other| other.is_rolling)?;
+fn wait_for_earlier_shard(observed: &Observed, hash: &str) -> Option<String> {
+    let earlier = observed.siblings.iter().find(|other| other.is_rolling)?;
     has_outdated(observed, hash).then(|| format!("the rollout waits until that of shard {} is over", earlier.shard))
 }
 
@@ -97,7 +97,7 @@ pub fn is_rolling(observed: &Observed, hash: &str) -> bool {
 }
 
 fn has_outdated(observed: &Observed, hash: &str) -> bool {
-    let mut pods = observed.members.iter().filter_map(|member| member.seen.as_ref());
+    let mut pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     pods.any(|pod| is_outdated(observed, pod, hash))
 }
 
@@ -110,29 +110,29 @@ fn is_window_closed(observed: &Observed) -> bool {
 pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> {
     let rollout = recorded(observed)?;
     let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
-    let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| made_from(member, hash).is_some());
-    let waits = (is_window_closed(observed) || turn(observed, hash).is_some()) && !needs_fix(observed, hash);
+    let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| pod_with_hash(member, hash).is_some());
+    let waits = (is_window_closed(observed) || wait_for_earlier_shard(observed, hash).is_some()) && !needs_fix(observed, hash);
     (stuck(observed).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 
 /// The record after this look. `obstacles` lend their words to a failure.
-pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -> Rollout {
+pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker]) -> Rollout {
     let mut rollout = recorded(observed).cloned().unwrap_or_default();
-    let hash = wanted.hash.as_str();
-    let is_up = |member: &Member| made_from(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
-    rollout.restarting = rollout.restarting.take().and_then(|restarting| follow(observed, restarting, hash));
-    migration::advance(observed, wanted, &mut rollout);
-    rollout.images.drain(..rollout.images.len().saturating_sub(KNOWN_IMAGES));
+    let hash = desired.hash.as_str();
+    let is_up = |member: &Member| pod_with_hash(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
+    rollout.restarting = rollout.restarting.take().and_then(|restarting| track_restart(observed, restarting, hash));
+    migration::advance(observed, desired, &mut rollout);
+    rollout.images.drain(..rollout.images.len().saturating_sub(MAX_KNOWN_IMAGES));
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
-        note_image(observed, &wanted.image, &mut rollout.images);
-        (rollout.last_good, rollout.stuck) = (Some(wanted.clone()), None);
+        record_image(observed, &desired.image, &mut rollout.images);
+        (rollout.last_good, rollout.stuck) = (Some(desired.clone()), None);
         return rollout;
     }
     rollout
         .last_good
-        .take_if(|good| refusal(observed, &rollout.images, &good.image).is_some());
-    let has_recovered = |stuck: &Stuck| stuck.pod.as_ref().and_then(|pod| member(observed, pod)).is_some_and(is_up);
-    let standing = stuck(observed).filter(|stuck| stuck.hash == hash && !has_recovered(stuck));
+        .take_if(|good| rejection(observed, &rollout.images, &good.image).is_some());
+    let has_recovered = |stuck: &StuckStatus| stuck.pod.as_ref().and_then(|pod| member(observed, pod)).is_some_and(is_up);
+    let current = stuck(observed).filter(|stuck| stuck.hash == hash && !has_recovered(stuck));
     if let Some(earlier) = rollout
         .stuck
         .as_ref()
@@ -142,17 +142,17 @@ pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -
             .pod
             .as_deref()
             .filter(|pod| member(observed, pod).is_some_and(|member| !member.is_pod_ready()));
-        rollout.restarting = rollout.restarting.or_else(|| begin(observed, failed?, hash));
+        rollout.restarting = rollout.restarting.or_else(|| begin_restart(observed, failed?, hash));
     }
-    rollout.stuck = standing.cloned().or_else(|| {
-        let refused = refusal(observed, &rollout.images, &wanted.image).map(|cause| (None, cause));
-        let (pod, cause) = refused.or_else(|| failure(observed, &rollout, wanted, obstacles))?;
-        Some(Stuck {
+    rollout.stuck = current.cloned().or_else(|| {
+        let rejected = rejection(observed, &rollout.images, &desired.image).map(|cause| (None, cause));
+        let (pod, cause) = rejected.or_else(|| find_failure(observed, &rollout, desired, blockers))?;
+        Some(StuckStatus {
             generation: observed.cluster.metadata.generation?,
             hash: hash.to_owned(),
             pod,
             cause,
-            since: moment(observed),
+            since: now_truncated(observed),
         })
     });
     rollout
@@ -162,88 +162,88 @@ pub fn advance(observed: &Observed, wanted: &Template, obstacles: &[Obstacle]) -
 }
 
 /// The record of a restart that begins now.
-pub fn begin(observed: &Observed, pod: &str, hash: &str) -> Option<Restarting> {
-    Some(Restarting {
+pub fn begin_restart(observed: &Observed, pod: &str, hash: &str) -> Option<RestartStatus> {
+    Some(RestartStatus {
         pod: pod.to_owned(),
-        uid: member(observed, pod)?.seen.as_ref()?.uid.clone(),
+        uid: member(observed, pod)?.pod_info.as_ref()?.uid.clone(),
         hash: hash.to_owned(),
-        since: moment(observed),
+        since: now_truncated(observed),
     })
 }
 
 /// None: the restart is over.
-fn follow(observed: &Observed, restarting: Restarting, hash: &str) -> Option<Restarting> {
+fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> Option<RestartStatus> {
     let age = age(observed, restarting.since.0);
-    match &member(observed, &restarting.pod)?.seen {
+    match &member(observed, &restarting.pod)?.pod_info {
         Some(old) if old.uid == restarting.uid => {
-            let patience = if old.deleting { RESTART_SECONDS } else { REQUEST_SECONDS };
-            (age < patience).then_some(restarting)
+            let timeout = if old.deleting { RESTART_TIMEOUT_SECONDS } else { REQUEST_TIMEOUT_SECONDS };
+            (age < timeout).then_some(restarting)
         }
         Some(new) if new.ready || is_outdated(observed, new, hash) => None,
         // Neither the old pod's last seconds nor an earlier template's count against this one.
-        _ if restarting.uid.is_some() || restarting.hash != hash => Some(Restarting {
+        _ if restarting.uid.is_some() || restarting.hash != hash => Some(RestartStatus {
             uid: None,
             hash: hash.to_owned(),
-            since: moment(observed),
+            since: now_truncated(observed),
             ..restarting
         }),
-        _ => (age < RESTART_SECONDS).then_some(restarting),
+        _ => (age < RESTART_TIMEOUT_SECONDS).then_some(restarting),
     }
 }
 
 /// The first pod that does not come up on the wanted template, and why.
-fn failure(observed: &Observed, rollout: &Rollout, wanted: &Template, obstacles: &[Obstacle]) -> Option<(Option<String>, String)> {
-    let hash = wanted.hash.as_str();
-    let may_migrate = migration::is_pending(observed, &rollout.images, &wanted.image);
+fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, blockers: &[PodBlocker]) -> Option<(Option<String>, String)> {
+    let hash = desired.hash.as_str();
+    let may_migrate = migration::is_pending(observed, &rollout.images, &desired.image);
     let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
-    let group = Group::of(observed);
+    let group = GroupView::of(observed);
     // A pod whose volume is lost comes up on no template.
     let Volumes {
-        wanted,
+        desired,
         surplus,
-        surroundings,
+        infra,
         ..
     } = Volumes::of(observed);
-    let lost = wanted
+    let lost = desired
         .into_iter()
         .chain(surplus)
         .filter(|volume| volume.loss.is_some() && !volume.in_use);
-    let excused: Vec<String> = lost.map(|volume| volume.pod).chain(surroundings.unclaimed).collect();
-    let mut judged = observed.members.iter().filter(|member| !excused.contains(&member.pod));
-    judged.find_map(|member| {
+    let skipped: Vec<String> = lost.map(|volume| volume.pod).chain(infra.claim_missing).collect();
+    let mut candidates = observed.members.iter().filter(|member| !skipped.contains(&member.pod));
+    candidates.find_map(|member| {
         let restart = rollout
             .restarting
             .as_ref()
             .filter(|restart| restart.pod == member.pod && restart.uid.is_none());
-        let cause = if member.seen.is_none() {
-            restart.filter(|restart| age(observed, restart.since.0) >= REQUEST_SECONDS)?;
+        let cause = if member.pod_info.is_none() {
+            restart.filter(|restart| age(observed, restart.since.0) >= REQUEST_TIMEOUT_SECONDS)?;
             "its pod is not created: see the events of the StatefulSet".to_owned()
         } else {
-            let pod = made_from(member, hash).filter(|pod| !pod.ready && (is_unproven || restart.is_some()))?;
+            let pod = pod_with_hash(member, hash).filter(|pod| !pod.ready && (is_unproven || restart.is_some()))?;
             if rollout.restarting.as_ref().is_some_and(|retry| retry.uid == pod.uid) {
                 return None;
             }
             let age = age(observed, pod.created?);
             // To catch up, to wait for a quorum or for its turn to join may take any time, and is no fault of the template.
-            let is_cut_off = member.report.as_ref().is_none_or(|report| {
+            let is_unreachable = member.report.as_ref().is_none_or(|report| {
                 let mut known = group.iter().flat_map(|group| &group.members);
-                known.any(|known| known.id == report.id && !known.heard)
+                known.any(|known| known.id == report.id && !known.reachable)
             });
             match &pod.state {
-                PodState::Blocked(why) if age >= BLOCKED_SECONDS => why.clone(),
+                PodState::Blocked(reason) if age >= BLOCKED_TIMEOUT_SECONDS => reason.clone(),
                 PodState::Running if may_migrate => return None,
-                _ if pod.never_ready && is_cut_off && age >= START_SECONDS => {
-                    format!("it has not joined the group within {START_SECONDS} s: see its events and its log")
+                _ if pod.never_ready && is_unreachable && age >= START_TIMEOUT_SECONDS => {
+                    format!("it has not joined the group within {START_TIMEOUT_SECONDS} s: see its events and its log")
                 }
                 _ => return None,
             }
         };
-        let told = obstacles.iter().find(|obstacle| obstacle.pod == member.pod);
-        Some((Some(member.pod.clone()), told.map_or(cause, |obstacle| obstacle.why.clone())))
+        let found = blockers.iter().find(|blocker| blocker.pod == member.pod);
+        Some((Some(member.pod.clone()), found.map_or(cause, |blocker| blocker.cause.clone())))
     })
 }
 
-fn note_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) {
+fn record_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) {
     let reports = observed.members.iter().filter_map(|member| member.report.as_ref());
     let Some((highest_level, format)) = reports.map(|report| (report.supported_levels.highest, report.format)).max() else {
         return;
@@ -254,38 +254,38 @@ fn note_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) {
         highest_level,
         format,
     });
-    images.drain(..images.len().saturating_sub(KNOWN_IMAGES));
+    images.drain(..images.len().saturating_sub(MAX_KNOWN_IMAGES));
 }
 
 /// Why an image that ran here before cannot any more. Of any other nothing is known: it is tried on one member, which ends before it
 /// touches data that it cannot read.
-fn refusal(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
+fn rejection(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
     if release_0_1::is_image(observed, image) {
-        return migration::refusal(images, image);
+        return migration::rejection(images, image);
     }
     let known = images.iter().find(|known| known.image == image)?;
     let reports = || {
         observed
             .members
             .iter()
-            .filter_map(|member| Some((member.seen.as_ref()?, member.report.as_ref()?)))
+            .filter_map(|member| Some((member.pod_info.as_ref()?, member.report.as_ref()?)))
     };
     // A tag may have been moved to a newer program: what runs under it now counts too.
     let running = reports().filter(|(pod, _)| template_image(observed, pod) == Some(image));
     let running = running.map(|(_, report)| (report.supported_levels.highest, report.format));
-    let (knows_level, knows_format) = running.fold((known.highest_level, known.format), Ord::max);
+    let (max_level, max_format) = running.fold((known.highest_level, known.format), Ord::max);
     let level = reports()
         .filter_map(|(_, report)| report.level)
         .chain(shard(&observed.status)?.level)
         .max();
     let format = reports().map(|(_, report)| report.format).max();
-    let (what, has, knows) = match (level, format) {
-        (Some(level), _) if level > knows_level => ("feature level", level, knows_level),
-        (_, Some(format)) if format > knows_format => ("format", format, knows_format),
+    let (what, actual, supported) = match (level, format) {
+        (Some(level), _) if level > max_level => ("feature level", level, max_level),
+        (_, Some(format)) if format > max_format => ("format", format, max_format),
         _ => return None,
     };
     Some(format!(
-        "the image {image} is not rolled out: it knows {what} {knows}, and the data has {what} {has}. Set spec.image to a version that knows it"
+        "the image {image} is not rolled out: it knows {what} {supported}, and the data has {what} {actual}. Set spec.image to a version that knows it"
     ))
 }
 
@@ -293,19 +293,19 @@ fn member<'a>(observed: &'a Observed, pod: &str) -> Option<&'a Member> {
     observed.members.iter().find(|member| member.pod == pod)
 }
 
-fn made_from<'a>(member: &'a Member, hash: &str) -> Option<&'a SeenPod> {
+fn pod_with_hash<'a>(member: &'a Member, hash: &str) -> Option<&'a PodInfo> {
     member
-        .seen
+        .pod_info
         .as_ref()
         .filter(|pod| pod.spec_hash.as_deref() == Some(hash) && !pod.deleting)
 }
 
 /// Seconds since then.
-pub(super) fn age(observed: &Observed, then: Timestamp) -> i64 {
-    observed.now.as_second() - then.as_second()
+pub(super) fn age(observed: &Observed, time: Timestamp) -> i64 {
+    observed.now.as_second() - time.as_second()
 }
 
 /// Whole seconds, as the API server stores it.
-fn moment(observed: &Observed) -> Time {
+fn now_truncated(observed: &Observed) -> Time {
     Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now))
 }

@@ -1,10 +1,10 @@
 use kvfleet_api::admin::MemberState;
 
 use super::{
-    evidence::Run,
+    input::PodFlags,
     fixtures::member,
-    group::Group,
-    membership::{Act, Cause},
+    group::GroupView,
+    membership::{Action, ChangeCause},
     *,
 };
 use crate::cluster::observe::claims::FormedClaim;
@@ -12,24 +12,24 @@ use crate::cluster::observe::claims::FormedClaim;
 const BLANK: MemberState = MemberState::Blank;
 const MEMBER: MemberState = MemberState::Member;
 
-fn founders(ids: &[u64]) -> Vec<Founder> {
+fn founders(ids: &[u64]) -> Vec<MemberRef> {
     ids.iter()
         .enumerate()
-        .map(|(ordinal, id)| Founder {
+        .map(|(ordinal, id)| MemberRef {
             pod: format!("p{ordinal}"),
             id: *id,
         })
         .collect()
 }
 
-fn evidence(formation: Formation, places: [Option<(u64, MemberState)>; 3]) -> Evidence {
-    let is_chosen = formation != Formation::Pending;
-    let known = |is_known: bool| if is_known { founders(&[1, 2, 3]) } else { Vec::new() };
-    Evidence {
-        bootstrap: is_chosen.then_some(1),
-        chosen: known(is_chosen),
-        voters: known(is_chosen),
-        ..fixtures::evidence(formation, &places)
+fn input_with(formation: Formation, slots: [Option<(u64, MemberState)>; 3]) -> PlanInput {
+    let has_founders = formation != Formation::Pending;
+    let founders_if = |recorded: bool| if recorded { founders(&[1, 2, 3]) } else { Vec::new() };
+    PlanInput {
+        bootstrap: has_founders.then_some(1),
+        founders: founders_if(has_founders),
+        voters: founders_if(has_founders),
+        ..fixtures::plan_input(formation, &slots)
     }
 }
 
@@ -44,9 +44,9 @@ fn claims(count: usize) -> Vec<FormedClaim> {
 }
 
 /// The change of the members that is due, if that is the step.
-fn act(evidence: &Evidence) -> Option<(Cause, Act)> {
-    match plan(evidence) {
-        Step::Change(change) => Some((change.cause, change.act)),
+fn action(input: &PlanInput) -> Option<(ChangeCause, Action)> {
+    match plan(input) {
+        Step::Change(change) => Some((change.cause, change.action)),
         _ => None,
     }
 }
@@ -60,78 +60,78 @@ fn is_wait(step: &Step) -> bool {
 }
 
 #[test]
-fn a_group_is_formed_only_when_every_member_says_blank_and_no_claim_says_otherwise() {
+fn formation_requires_blank_members_and_no_formed_claim() {
     let all_blank = [Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))];
-    let fresh = evidence(Formation::Pending, all_blank);
-    assert_eq!(plan(&fresh), Step::Intend(founders(&[1, 2, 3])));
+    let fresh = input_with(Formation::Pending, all_blank);
+    assert_eq!(plan(&fresh), Step::RecordIntent(founders(&[1, 2, 3])));
 
     let mut annotated = fresh;
     annotated.formed_claims = claims(1);
     assert!(is_lost(&plan(&annotated)));
 
-    for silent in [None, Some((3, MemberState::Draining))] {
-        let step = plan(&evidence(Formation::Pending, [Some((1, BLANK)), Some((2, BLANK)), silent]));
+    for undetermined in [None, Some((3, MemberState::Draining))] {
+        let step = plan(&input_with(Formation::Pending, [Some((1, BLANK)), Some((2, BLANK)), undetermined]));
         assert_eq!(step, Step::Wait("waiting to hear from p2".to_owned()));
     }
 }
 
 #[test]
-fn data_that_outlived_its_kvcluster_is_found_by_a_majority() {
+fn retained_data_is_adopted_if_a_majority_has_it() {
     let all = [Some((7, MEMBER)), Some((8, MEMBER)), Some((9, MEMBER))];
-    assert_eq!(plan(&evidence(Formation::Pending, all)), Step::MarkFormed);
+    assert_eq!(plan(&input_with(Formation::Pending, all)), Step::MarkFormed);
     for third in [None, Some((9, BLANK))] {
         let two = [Some((7, MEMBER)), Some((8, MEMBER)), third];
-        assert_eq!(plan(&evidence(Formation::Pending, two)), Step::MarkFormed);
+        assert_eq!(plan(&input_with(Formation::Pending, two)), Step::MarkFormed);
     }
     let one = [Some((7, MEMBER)), Some((8, BLANK)), None];
-    assert!(is_wait(&plan(&evidence(Formation::Pending, one))));
+    assert!(is_wait(&plan(&input_with(Formation::Pending, one))));
     let one = [Some((7, MEMBER)), Some((8, BLANK)), Some((9, BLANK))];
-    assert!(is_lost(&plan(&evidence(Formation::Pending, one))));
+    assert!(is_lost(&plan(&input_with(Formation::Pending, one))));
 }
 
 #[test]
-fn an_intention_is_carried_out_by_the_named_member_and_no_other() {
-    let told = |places| plan(&evidence(Formation::Intended, places));
+fn only_the_recorded_bootstrap_member_initializes_the_group() {
+    let step_for = |slots| plan(&input_with(Formation::Intended, slots));
     let initialize = Step::Initialize {
         bootstrap: founders(&[1]).remove(0),
         founders: founders(&[1, 2, 3]),
     };
-    assert_eq!(told([Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]), initialize);
+    assert_eq!(step_for([Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]), initialize);
     // The others need not be heard again: their ids are written down.
-    assert_eq!(told([Some((1, BLANK)), None, None]), initialize);
-    assert!(is_wait(&told([None, Some((2, BLANK)), Some((3, BLANK))])));
+    assert_eq!(step_for([Some((1, BLANK)), None, None]), initialize);
+    assert!(is_wait(&step_for([None, Some((2, BLANK)), Some((3, BLANK))])));
     // Formed, but it has reached no other member yet: the blank ones have lost nothing.
-    assert!(is_wait(&told([Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))])));
-    assert!(is_wait(&told([Some((1, MEMBER)), None, None])));
-    assert_eq!(told([Some((1, MEMBER)), Some((2, MEMBER)), Some((3, BLANK))]), Step::MarkFormed);
-    assert_eq!(told([None, Some((2, MEMBER)), Some((3, MEMBER))]), Step::MarkFormed);
+    assert!(is_wait(&step_for([Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))])));
+    assert!(is_wait(&step_for([Some((1, MEMBER)), None, None])));
+    assert_eq!(step_for([Some((1, MEMBER)), Some((2, MEMBER)), Some((3, BLANK))]), Step::MarkFormed);
+    assert_eq!(step_for([None, Some((2, MEMBER)), Some((3, MEMBER))]), Step::MarkFormed);
     // A volume that was replaced in between makes another member.
-    assert!(is_lost(&told([Some((4, BLANK)), Some((2, BLANK)), Some((3, BLANK))])));
-    assert!(is_lost(&told([Some((1, BLANK)), Some((2, BLANK)), Some((5, BLANK))])));
+    assert!(is_lost(&step_for([Some((4, BLANK)), Some((2, BLANK)), Some((3, BLANK))])));
+    assert!(is_lost(&step_for([Some((1, BLANK)), Some((2, BLANK)), Some((5, BLANK))])));
 }
 
 /// The members that are not heard may be the majority that the formation had reached before the volume was lost.
 #[test]
-fn a_volume_lost_while_a_group_forms_is_judged_when_all_are_heard() {
-    let told = |places| plan(&evidence(Formation::Intended, places));
-    for silent in [
+fn volume_loss_during_formation_waits_for_all_reports() {
+    let step_for = |slots| plan(&input_with(Formation::Intended, slots));
+    for undetermined in [
         [Some((4, BLANK)), None, None],
         [Some((4, BLANK)), Some((2, MEMBER)), None],
         [Some((4, BLANK)), Some((2, BLANK)), Some((3, MemberState::Quarantined))],
     ] {
-        assert!(is_wait(&told(silent)), "{silent:?}");
+        assert!(is_wait(&step_for(undetermined)), "{undetermined:?}");
     }
-    assert_eq!(told([Some((4, BLANK)), Some((2, MEMBER)), Some((3, MEMBER))]), Step::MarkFormed);
-    assert!(is_lost(&told([Some((4, BLANK)), Some((2, MEMBER)), Some((3, BLANK))])));
+    assert_eq!(step_for([Some((4, BLANK)), Some((2, MEMBER)), Some((3, MEMBER))]), Step::MarkFormed);
+    assert!(is_lost(&step_for([Some((4, BLANK)), Some((2, MEMBER)), Some((3, BLANK))])));
 }
 
 /// A claim may hold what a volume that comes back completes. Only where every member says that it is blank, in a group that never ran, may
 /// a person be told to begin again on the same claims.
 #[test]
-fn no_message_tells_to_destroy_what_a_majority_might_need() {
+fn no_message_advises_deleting_recoverable_data() {
     let data = [Some((1, MEMBER)), Some((8, BLANK)), Some((9, BLANK))];
     let blank = [Some((7, BLANK)), Some((8, BLANK)), Some((9, BLANK))];
-    for (formation, places, formed) in [
+    for (formation, slots, formed) in [
         (Formation::Pending, data, 0),
         (Formation::Pending, data, 3),
         (Formation::Pending, blank, 3),
@@ -142,78 +142,78 @@ fn no_message_tells_to_destroy_what_a_majority_might_need() {
         (Formation::Formed, blank, 3),
         (Formation::Formed, [Some((7, BLANK)), Some((8, BLANK)), None], 3),
     ] {
-        let mut evidence = evidence(formation, places);
-        evidence.formed_claims = claims(formed);
-        let Step::FormationLost(message) = plan(&evidence) else {
-            panic!("{formation:?} {places:?}: {:?}", plan(&evidence));
+        let mut input = input_with(formation, slots);
+        input.formed_claims = claims(formed);
+        let Step::FormationLost(message) = plan(&input) else {
+            panic!("{formation:?} {slots:?}: {:?}", plan(&input));
         };
         assert!(!message.contains("delete"), "{message}");
         assert!(message.contains("Keep every volume claim"), "{message}");
         assert!(formed < 5 || message.contains("data-p3, data-p4"), "{message}");
-        if places.contains(&None) {
+        if slots.contains(&None) {
             assert!(message.contains("data-p2 exist"), "{message}");
         }
     }
-    let mut never_ran = evidence(Formation::Intended, blank);
+    let mut never_ran = input_with(Formation::Intended, blank);
     never_ran.formed_claims = claims(3);
     assert!(matches!(plan(&never_ran), Step::FormationLost(message) if message.contains("delete the KvCluster and its volume claims")));
 }
 
 /// The KvCluster was made again with one replica, and its group has three members: all of them have places.
 #[test]
-fn a_group_is_recognised_by_a_kvcluster_that_asks_for_fewer() {
-    let mut smaller = evidence(Formation::Pending, [Some((1, MEMBER)), None, None]);
+fn group_is_adopted_by_a_kvcluster_with_fewer_replicas() {
+    let mut smaller = input_with(Formation::Pending, [Some((1, MEMBER)), None, None]);
     smaller.desired = 1;
     smaller.voters = founders(&[1, 2, 3]);
     smaller.formed_claims = claims(3);
     assert_eq!(plan(&smaller), Step::Wait("waiting to hear from p1, p2".to_owned()));
-    smaller.places[2].heard = Some((3, MEMBER));
+    smaller.slots[2].reported = Some((3, MEMBER));
     assert_eq!(plan(&smaller), Step::MarkFormed);
 }
 
 #[test]
-fn a_cluster_that_must_not_grow_says_so_with_and_without_a_leader() {
-    let mut held = evidence(Formation::Formed, [Some((1, MEMBER)), Some((2, MEMBER)), Some((3, MEMBER))]);
-    held.no_growth = Some("a stranger's volume".to_owned());
-    let halted = Step::Change(Change {
-        cause: Cause::Scaling,
-        act: Act::Halt("a stranger's volume".to_owned()),
+fn blocked_scale_up_is_reported_with_and_without_a_leader() {
+    let mut blocked = input_with(Formation::Formed, [Some((1, MEMBER)), Some((2, MEMBER)), Some((3, MEMBER))]);
+    blocked.scale_up_blocker = Some("a stranger's volume".to_owned());
+    let halted = Step::Change(MemberChange {
+        cause: ChangeCause::Scaling,
+        action: Action::Halt("a stranger's volume".to_owned()),
     });
-    assert_eq!(plan(&held), halted);
-    held.group = Some(Group {
+    assert_eq!(plan(&blocked), halted);
+    blocked.group = Some(GroupView {
         members: vec![member(0, 1, true), member(1, 2, true), member(2, 3, true)],
-        running: None,
+        active_change: None,
     });
-    assert_eq!(plan(&held), halted);
+    assert_eq!(plan(&blocked), halted);
     // Members are restarted all the same.
-    held.leader = Some("p0".to_owned());
-    let outdated = Run {
+    blocked.leader = Some("p0".to_owned());
+    let outdated = PodFlags {
         outdated: true,
         ready: true,
         running: true,
         blocked: false,
-        going: false,
+        terminating: false,
     };
-    held.places.iter_mut().for_each(|place| place.run = Some(outdated));
-    assert!(matches!(plan(&held), Step::Restart(Restart { act: restart::Act::Evict(pod), .. }) if pod == "p2"));
+    blocked.slots.iter_mut().for_each(|slot| slot.flags = Some(outdated));
+    assert!(matches!(plan(&blocked), Step::Restart(Restart { action: restart::Action::Evict(pod), .. }) if pod == "p2"));
     // What the group needs goes on.
-    held.places[1].heard = Some((12, BLANK));
-    assert!(matches!(act(&held), Some((_, Act::Replace { old: 2, new: 12, .. }))));
+    blocked.slots[1].reported = Some((12, BLANK));
+    assert!(matches!(action(&blocked), Some((_, Action::Replace { old: 2, new: 12, .. }))));
 }
 
 #[test]
-fn an_intention_without_its_members_is_for_a_person() {
-    let mut broken = evidence(Formation::Intended, [Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]);
+fn incomplete_intent_is_a_lost_formation() {
+    let mut broken = input_with(Formation::Intended, [Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]);
     broken.bootstrap = None;
     assert!(is_lost(&plan(&broken)));
     broken.bootstrap = Some(1);
-    broken.chosen.pop();
+    broken.founders.pop();
     assert!(is_lost(&plan(&broken)));
 }
 
 #[test]
-fn a_formed_group_is_never_formed_again() {
-    let formed = |places| plan(&evidence(Formation::Formed, places));
+fn formed_group_is_never_formed_again() {
+    let formed = |slots| plan(&input_with(Formation::Formed, slots));
     assert_eq!(formed([Some((1, MEMBER)), Some((2, MEMBER)), Some((3, MEMBER))]), Step::Converged);
     assert_eq!(formed([None, None, None]), Step::Converged);
     assert_eq!(formed([Some((1, MEMBER)), Some((2, MEMBER)), Some((9, BLANK))]), Step::Converged);
@@ -222,15 +222,15 @@ fn a_formed_group_is_never_formed_again() {
 }
 
 #[test]
-fn a_single_member_forms_a_group_of_its_own() {
-    let mut single = evidence(Formation::Pending, [Some((1, BLANK)), None, None]);
-    single.places.truncate(1);
-    assert_eq!(plan(&single), Step::Intend(founders(&[1])));
+fn single_member_forms_a_group() {
+    let mut single = input_with(Formation::Pending, [Some((1, BLANK)), None, None]);
+    single.slots.truncate(1);
+    assert_eq!(plan(&single), Step::RecordIntent(founders(&[1])));
 }
 
 #[test]
-fn blank_pods_of_a_cluster_that_grows_have_lost_nothing() {
-    let mut grown = evidence(Formation::Formed, [None, Some((8, BLANK)), Some((9, BLANK))]);
+fn blank_pods_of_a_scale_up_are_not_data_loss() {
+    let mut grown = input_with(Formation::Formed, [None, Some((8, BLANK)), Some((9, BLANK))]);
     grown.voters = founders(&[1]);
     assert_eq!(plan(&grown), Step::Converged);
     grown.voters = founders(&[1, 2, 3]);
@@ -240,26 +240,26 @@ fn blank_pods_of_a_cluster_that_grows_have_lost_nothing() {
 }
 
 #[test]
-fn the_members_change_only_once_the_group_runs_and_leads() {
-    let group = Group {
+fn membership_changes_require_a_formed_group_with_a_leader() {
+    let group = GroupView {
         members: vec![member(0, 1, true)],
-        running: None,
+        active_change: None,
     };
     for formation in [Formation::Pending, Formation::Intended] {
-        let mut early = evidence(formation, [Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]);
+        let mut early = input_with(formation, [Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]);
         early.group = Some(group.clone());
-        assert_eq!(act(&early), None);
+        assert_eq!(action(&early), None);
     }
-    let mut led = evidence(Formation::Formed, [Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))]);
-    led.voters = founders(&[1]);
-    led.group = Some(group);
-    assert!(matches!(act(&led), Some((Cause::Scaling, Act::AddLearner { id: 2, .. }))));
+    let mut with_leader = input_with(Formation::Formed, [Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))]);
+    with_leader.voters = founders(&[1]);
+    with_leader.group = Some(group);
+    assert!(matches!(action(&with_leader), Some((ChangeCause::Scaling, Action::AddLearner { id: 2, .. }))));
 }
 
 #[test]
-fn data_that_outlived_its_kvcluster_may_be_of_a_group_of_another_size() {
-    let mut one_of_three = evidence(Formation::Pending, [Some((7, MEMBER)), Some((8, BLANK)), Some((9, BLANK))]);
-    let voter = |id: u64| Founder {
+fn retained_data_may_belong_to_a_group_of_another_size() {
+    let mut one_of_three = input_with(Formation::Pending, [Some((7, MEMBER)), Some((8, BLANK)), Some((9, BLANK))]);
+    let voter = |id: u64| MemberRef {
         pod: format!("p{}", id - 7),
         id,
     };
@@ -273,26 +273,26 @@ fn data_that_outlived_its_kvcluster_may_be_of_a_group_of_another_size() {
     assert!(is_lost(&plan(&one_of_three)));
 }
 
-fn in_memory(formation: Formation, places: [Option<(u64, MemberState)>; 3]) -> Step {
-    let mut evidence = evidence(formation, places);
-    evidence.in_memory = true;
-    plan(&evidence)
+fn in_memory(formation: Formation, slots: [Option<(u64, MemberState)>; 3]) -> Step {
+    let mut input = input_with(formation, slots);
+    input.in_memory = true;
+    plan(&input)
 }
 
 /// covers row 38
 #[test]
-fn data_in_memory_is_given_up_only_when_every_member_says_that_it_is_gone() {
-    let formed = |places| in_memory(Formation::Formed, places);
+fn in_memory_group_forms_again_only_if_all_members_are_blank() {
+    let formed = |slots| in_memory(Formation::Formed, slots);
     assert_eq!(
         formed([Some((7, BLANK)), Some((8, BLANK)), Some((9, BLANK))]),
-        Step::Intend(founders(&[7, 8, 9]))
+        Step::RecordIntent(founders(&[7, 8, 9]))
     );
     // Pods come back one after the other, and the last may hold something.
-    for silent in [None, Some((3, MemberState::Draining))] {
-        assert!(is_wait(&formed([Some((7, BLANK)), Some((8, BLANK)), silent])), "{silent:?}");
+    for undetermined in [None, Some((3, MemberState::Draining))] {
+        assert!(is_wait(&formed([Some((7, BLANK)), Some((8, BLANK)), undetermined])), "{undetermined:?}");
     }
-    for left in [MEMBER, MemberState::Quarantined] {
-        let Step::FormationLost(message) = formed([Some((1, left)), Some((8, BLANK)), Some((9, BLANK))]) else {
+    for state in [MEMBER, MemberState::Quarantined] {
+        let Step::FormationLost(message) = formed([Some((1, state)), Some((8, BLANK)), Some((9, BLANK))]) else {
             panic!("a person decides about what one member has left");
         };
         assert!(
@@ -307,23 +307,23 @@ fn data_in_memory_is_given_up_only_when_every_member_says_that_it_is_gone() {
 
 /// A member of the lost group that still runs somewhere could reach one that it knows.
 #[test]
-fn no_member_of_a_lost_group_founds_the_next() {
-    let known = founders(&[1, 2, 3]);
-    let two_known = [Some((7, BLANK)), Some((2, BLANK)), Some((3, BLANK))];
-    assert_eq!(in_memory(Formation::Intended, two_known), Step::Renew(known[1..].to_vec()));
+fn member_of_a_lost_group_is_never_a_founder() {
+    let old = founders(&[1, 2, 3]);
+    let two_old = [Some((7, BLANK)), Some((2, BLANK)), Some((3, BLANK))];
+    assert_eq!(in_memory(Formation::Intended, two_old), Step::RecreateBlank(old[1..].to_vec()));
     // Two that have voted in a group that ran had its entries: whatever they say, their pods stay.
-    assert!(is_wait(&in_memory(Formation::Formed, two_known)));
+    assert!(is_wait(&in_memory(Formation::Formed, two_old)));
     for formation in [Formation::Intended, Formation::Formed] {
-        let again = |places| in_memory(formation, places);
+        let step_for = |slots| in_memory(formation, slots);
         assert_eq!(
-            again([Some((7, BLANK)), Some((8, BLANK)), Some((3, BLANK))]),
-            Step::Renew(known[2..].to_vec()),
+            step_for([Some((7, BLANK)), Some((8, BLANK)), Some((3, BLANK))]),
+            Step::RecreateBlank(old[2..].to_vec()),
             "{formation:?}"
         );
-        assert!(is_wait(&again([Some((7, BLANK)), Some((8, BLANK)), None])), "{formation:?}");
+        assert!(is_wait(&step_for([Some((7, BLANK)), Some((8, BLANK)), None])), "{formation:?}");
         assert_eq!(
-            again([Some((7, BLANK)), Some((8, BLANK)), Some((9, BLANK))]),
-            Step::Intend(founders(&[7, 8, 9])),
+            step_for([Some((7, BLANK)), Some((8, BLANK)), Some((9, BLANK))]),
+            Step::RecordIntent(founders(&[7, 8, 9])),
             "{formation:?}"
         );
     }

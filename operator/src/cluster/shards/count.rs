@@ -11,7 +11,7 @@ use crate::{
     cluster::{
         observe::{Claim, Observed, claims, members::primary},
         plan::Step,
-        shard::MOST_SHARDS,
+        shard::MAX_SHARDS,
     },
     error::Error,
 };
@@ -19,13 +19,13 @@ use crate::{
 /// Shards are added once the members of the first forward requests: older ones would refuse the tenants of the others.
 pub fn running(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> u32 {
     let forwards = status.shards.first().is_some_and(|first| first.level >= Some(LEVEL_SHARDS));
-    let allowed = if forwards { wanted(cluster) } else { 1 };
+    let allowed = if forwards { desired(cluster) } else { 1 };
     let recorded = status.shards.iter().map(|shard| shard.index);
-    let known = recorded.chain(last_with_data(cluster, status, claims)).max();
-    allowed.max(known.unwrap_or(0).saturating_add(1)).min(MOST_SHARDS)
+    let highest = recorded.chain(last_with_data(cluster, status, claims)).max();
+    allowed.max(highest.unwrap_or(0).saturating_add(1)).min(MAX_SHARDS)
 }
 
-fn wanted(cluster: &KvCluster) -> u32 {
+fn desired(cluster: &KvCluster) -> u32 {
     u32::try_from(cluster.spec.shards).unwrap_or(1)
 }
 
@@ -37,8 +37,8 @@ fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim
     let names = ClusterNames::new(cluster.name_any());
     let shard_of = |claim: &Claim| claims::shard_of(&names, &claim.name_any());
     let formed = || claims.iter().filter(|claim| claims::is_formed(claim));
-    let of_first = || claims::cluster_of(formed().find(|claim| shard_of(claim) == Some(0))?);
-    let id = status.cluster_id.as_deref().or_else(of_first)?;
+    let first_shard_id = || claims::cluster_of(formed().find(|claim| shard_of(claim) == Some(0))?);
+    let id = status.cluster_id.as_deref().or_else(first_shard_id)?;
     formed()
         .filter(|claim| claims::cluster_of(claim) == Some(id))
         .filter_map(shard_of)
@@ -47,19 +47,19 @@ fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim
 
 /// Why as many shards as run are not what the spec says: told by the first one too many, or by the last one of too few.
 pub fn mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Option<Error> {
-    let wanted = wanted(&observed.cluster);
+    let desired = desired(&observed.cluster);
     let invalid = |problem| Some(Error::InvalidSpec { field: "shards", problem });
-    if observed.shard == wanted {
+    if observed.shard == desired {
         return invalid(format!(
-            "the volumes hold {running} shards, not {wanted}; all of them run, so that no tenant loses its data: set it to {running}"
+            "the volumes hold {running} shards, not {desired}; all of them run, so that no tenant loses its data: set it to {running}"
         ));
     }
     // A rollout that is under way may bring what is missing.
     let is_idle = step.is_some_and(|step| step.is_done() || *step == Step::MarkFormed);
-    if running >= wanted || observed.shard + 1 != running || !is_idle {
+    if running >= desired || observed.shard + 1 != running || !is_idle {
         return None;
     }
-    let needs = format!("{wanted} shards need feature level {LEVEL_SHARDS}");
+    let needs = format!("{desired} shards need feature level {LEVEL_SHARDS}");
     match primary(observed).and_then(|(leader, _)| leader.report.as_ref()) {
         Some(leader) if leader.supported_levels.highest < LEVEL_SHARDS => invalid(format!(
             "{needs}, which kvnode {} does not know: set spec.image to a newer one",
@@ -68,6 +68,6 @@ pub fn mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Optio
         Some(leader) if leader.level < Some(LEVEL_SHARDS) && observed.cluster.spec.maintenance.hold_level => {
             invalid(format!("{needs}: set maintenance.holdLevel to false"))
         }
-        _ => Some(Error::Waits(format!("{needs}: the others are added when shard 0 has reached it"))),
+        _ => Some(Error::Pending(format!("{needs}: the others are added when shard 0 has reached it"))),
     }
 }

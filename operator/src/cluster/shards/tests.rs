@@ -8,7 +8,7 @@ use super::*;
 use crate::cluster::{
     fixtures::{self, claim, observed, pod},
     observe::pod_state::PodState,
-    plan::{Step, evidence::Evidence},
+    plan::{Step, input::PlanInput},
     shard::{narrow, widen},
 };
 
@@ -19,42 +19,42 @@ fn at(second: i64) -> Time {
     Time(Timestamp::from_second(second).unwrap())
 }
 
-fn part(index: u32, is_well: bool) -> Part {
-    let (reason, message) = if is_well {
+fn part(index: u32, is_healthy: bool) -> ShardPart {
+    let (reason, message) = if is_healthy {
         (Reason::READY, "fine")
     } else {
         (Reason::QUORUM_LOST, "no member leads")
     };
     let found = [
-        (ConditionType::AVAILABLE, is_well),
-        (ConditionType::DEGRADED, !is_well),
-        (ConditionType::READY, is_well),
+        (ConditionType::AVAILABLE, is_healthy),
+        (ConditionType::DEGRADED, !is_healthy),
+        (ConditionType::READY, is_healthy),
     ];
     let found = found.map(|(type_, holds)| Observation::new(type_, holds, reason, message));
     let status = KvClusterStatus {
         conditions: transition(&[], found.to_vec(), Some(1), &at(0)),
         shards: vec![ShardStatus {
             image: Some("kvnode:1".to_owned()),
-            ..ShardStatus::of(index, Formation::Formed)
+            ..ShardStatus::new(index, Formation::Formed)
         }],
-        replicas: Some(if is_well { 3 } else { 1 }),
+        replicas: Some(if is_healthy { 3 } else { 1 }),
         tenants: Some(index + 1),
         ..KvClusterStatus::default()
     };
-    Part { status, is_added: false }
+    ShardPart { status, is_added: false }
 }
 
 #[test]
-fn a_cluster_is_as_well_as_its_worst_shard_and_names_it() {
+fn merged_status_reports_worst_shard() {
     let mut parts = [part(0, true), part(1, false)];
     let status = merge(&parts, &parts[0].status, 3, &at(5));
-    let told: Vec<_> = status
+    let actual: Vec<_> = status
         .conditions
         .iter()
         .take(3)
         .map(|own| (own.status.as_str(), own.message.as_str()))
         .collect();
-    assert_eq!(told, ["False", "True", "False"].map(|status| (status, "shard 1: no member leads")));
+    assert_eq!(actual, ["False", "True", "False"].map(|status| (status, "shard 1: no member leads")));
     assert_eq!((status.replicas, status.tenants), (Some(1), Some(3)));
     assert_eq!(merge(&parts, &status, 3, &at(9)), status, "nothing to write");
 
@@ -62,11 +62,11 @@ fn a_cluster_is_as_well_as_its_worst_shard_and_names_it() {
     let growing = merge(&parts, &parts[0].status, 3, &at(5));
     let available = find(&growing.conditions, ConditionType::AVAILABLE).unwrap();
     assert_eq!((available.status.as_str(), &available.last_transition_time), ("True", &at(0)));
-    assert!(!holds(&growing.conditions, ConditionType::READY, Some(1)));
+    assert!(!is_true(&growing.conditions, ConditionType::READY, Some(1)));
 }
 
 #[test]
-fn a_shard_reads_and_writes_only_its_own_record() {
+fn shard_reads_and_writes_only_its_own_status() {
     let parts = [part(0, true), part(1, false)];
     let whole = merge(&parts, &KvClusterStatus::default(), 3, &at(0));
     for (index, part) in (0..).zip(&parts) {
@@ -85,24 +85,24 @@ fn a_shard_reads_and_writes_only_its_own_record() {
 }
 
 #[test]
-fn shards_are_added_only_when_the_members_forward() {
-    let mut seen = observed(THREE);
-    seen.status = part(0, true).status;
+fn shards_are_added_only_once_members_can_forward() {
+    let mut shard = observed(THREE);
+    shard.status = part(0, true).status;
     for (level, expected) in [(None, 1), (Some(LEVEL_SHARDS - 1), 1), (Some(LEVEL_SHARDS), 3)] {
-        seen.status.shards[0].level = level;
-        assert_eq!(count::running(&seen.cluster, &seen.status, &[]), expected);
+        shard.status.shards[0].level = level;
+        assert_eq!(count::running(&shard.cluster, &shard.status, &[]), expected);
     }
     let mut older = fixtures::report(0, Role::Primary);
     older.supported_levels.highest = LEVEL_SHARDS - 1;
-    seen.members[0].report = Some(older);
-    let told = count::mismatch(&seen, Some(&Step::Converged), 1).unwrap().to_string();
-    assert!(told.contains("set spec.image"), "{told}");
-    assert!(count::mismatch(&seen, Some(&Step::Converged), 3).is_none());
+    shard.members[0].report = Some(older);
+    let actual = count::mismatch(&shard, Some(&Step::Converged), 1).unwrap().to_string();
+    assert!(actual.contains("set spec.image"), "{actual}");
+    assert!(count::mismatch(&shard, Some(&Step::Converged), 3).is_none());
 }
 
 #[test]
-fn a_cluster_that_is_made_again_runs_every_shard_that_has_its_data() {
-    let mut seen = observed(ONE);
+fn recreated_cluster_runs_every_shard_with_data() {
+    let mut shard = observed(ONE);
     let claims = [
         claim("data-prod-s0-0", Some("own"), true),
         claim("data-prod-s1-2", Some("own"), true),
@@ -110,37 +110,37 @@ fn a_cluster_that_is_made_again_runs_every_shard_that_has_its_data() {
         claim("data-prod-s3-0", Some("other"), true),
         claim("data-prod-s4-0-copy", Some("own"), true),
     ];
-    assert_eq!(count::running(&seen.cluster, &seen.status, &claims), 2);
-    seen.shard = 1;
-    let told = count::mismatch(&seen, None, 2).unwrap().to_string();
-    assert!(told.contains("set it to 2"), "{told}");
+    assert_eq!(count::running(&shard.cluster, &shard.status, &claims), 2);
+    shard.shard = 1;
+    let actual = count::mismatch(&shard, None, 2).unwrap().to_string();
+    assert!(actual.contains("set it to 2"), "{actual}");
 }
 
 #[test]
-fn a_shard_restarts_no_member_before_the_earlier_ones_run_the_spec() {
-    let mut seen = [observed(THREE), observed(THREE)];
-    seen[1].shard = 1;
-    seen[1].members[0].seen = Some(pod("old"));
-    introduce(&mut seen);
+fn rollout_waits_for_earlier_shards() {
+    let mut shards = [observed(THREE), observed(THREE)];
+    shards[1].shard = 1;
+    shards[1].members[0].pod_info = Some(pod("old"));
+    link_siblings(&mut shards);
     for (first, waits) in [("old", true), ("new", false)] {
-        seen[0].members[0].seen = Some(pod(first));
-        seen[1].others[0].is_rolling = is_rolling(&seen[0], "new");
-        assert_eq!(Evidence::of(&seen[1], "new").no_restart.is_some(), waits);
+        shards[0].members[0].pod_info = Some(pod(first));
+        shards[1].siblings[0].is_rolling = is_rolling(&shards[0], "new");
+        assert_eq!(PlanInput::of(&shards[1], "new").restart_hold.is_some(), waits);
     }
 }
 
 #[test]
-fn a_crashing_member_waits_for_neither_its_turn_nor_the_window() {
+fn crashing_member_waits_for_neither_earlier_shards_nor_window() {
     let closed = "{shards: 3, storage: {size: 1Gi}, maintenance: {window: {schedule: '0 0 31 2 *', duration: 1h}}}";
     for (spec, is_rolling) in [(THREE, true), (closed, false)] {
-        let mut seen = [observed(spec), observed(spec)];
-        seen[1].shard = 1;
-        introduce(&mut seen);
-        seen[1].others[0].is_rolling = is_rolling;
+        let mut shards = [observed(spec), observed(spec)];
+        shards[1].shard = 1;
+        link_siblings(&mut shards);
+        shards[1].siblings[0].is_rolling = is_rolling;
         for never_ran in [true, false] {
-            let down = seen[1].members[0].seen.insert(pod("old"));
+            let down = shards[1].members[0].pod_info.insert(pod("old"));
             (down.state, down.ready, down.never_ran) = (PodState::Blocked(String::new()), false, never_ran);
-            assert_eq!(Evidence::of(&seen[1], "new").no_restart.is_some(), never_ran);
+            assert_eq!(PlanInput::of(&shards[1], "new").restart_hold.is_some(), never_ran);
         }
     }
 }

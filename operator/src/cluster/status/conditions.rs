@@ -1,7 +1,7 @@
 //! The four conditions, a pure function each.
 //!
 //! "Not applied", "could not be asked" and "lost" are three findings, and no condition takes one for another. What is over in a moment (one
-//! late answer, an election, one refused request) is none: it is told when it has lasted for [`GRACE`].
+//! late answer, an election, one refused request) is none: it is told when it has lasted for [`STATUS_GRACE_PERIOD`].
 
 use std::time::Duration;
 
@@ -12,26 +12,26 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
-use super::maintenance::Maintenance;
+use super::maintenance::MaintenanceState;
 use crate::{
     cluster::{
         observe::{
-            Heard, Member, Observed, fenced,
-            members::{named, primary},
-            obstacles::Obstacle,
+            PollResult, Member, Observed, fenced,
+            members::{membership, primary},
+            blockers::PodBlocker,
         },
-        outcome::{GRACE, Outcome},
-        plan::{Step, membership::Cause, rollout::stuck_message},
+        outcome::{STATUS_GRACE_PERIOD, Outcome},
+        plan::{Step, membership::ChangeCause, rollout::stuck_message},
     },
-    error::{Error, Kind, chain},
+    error::{Error, ErrorKind, chain},
 };
 
 /// How long the same trouble may last before a person is called.
-const LASTING: Duration = Duration::from_secs(30);
+const DEGRADED_AFTER: Duration = Duration::from_secs(30);
 
 /// What the conditions are made from.
-pub struct Findings {
-    maintenance: Maintenance,
+pub struct ConditionInputs {
+    maintenance: MaintenanceState,
     formation: Formation,
     leader: Option<String>,
     /// Whether the leader itself has told what the group is and does.
@@ -46,13 +46,13 @@ pub struct Findings {
     /// Voters whose clock is wrong.
     skewed: Vec<String>,
     /// Members that Kubernetes calls ready, or that were not asked, and that were not heard: each with the reason.
-    unreachable: Vec<Obstacle>,
+    unreachable: Vec<PodBlocker>,
     /// The name of the Secret with the operator's client certificate.
     operator_secret: String,
     /// Whether any member was heard.
-    is_any_heard: bool,
+    any_responded: bool,
     /// Pods that do not run.
-    obstacles: Vec<Obstacle>,
+    blockers: Vec<PodBlocker>,
     /// For people: how far a rolling restart is.
     rollout: Option<String>,
     /// Why it has stopped.
@@ -63,77 +63,77 @@ pub struct Findings {
     fenced_voters: usize,
     /// Where it is paused: what waits for the end of the pause.
     paused: Option<Vec<String>>,
-    waits_for: Option<String>,
-    change: Option<(Cause, String)>,
+    waiting_for: Option<String>,
+    change: Option<(ChangeCause, String)>,
     /// What is being done about volumes, and what is wrong with them.
     volume_step: Option<(Reason, String)>,
-    volume_trouble: Option<(Reason, String)>,
-    settings: Option<Trouble>,
-    trouble: Option<Trouble>,
+    volume_problem: Option<(Reason, String)>,
+    settings_failure: Option<Failure>,
+    failure: Option<Failure>,
     /// For how long there has been trouble.
-    troubled_for: Duration,
+    failing_for: Duration,
     /// What Available said while it was true, if it may go on being said.
-    was_available: Option<String>,
+    held_message: Option<String>,
     /// Whether everything of this generation had been applied when it was last known.
     was_converged: bool,
 }
 
 /// What stopped something.
-struct Trouble {
+struct Failure {
     /// The reason of Degraded, for what a person has to mend.
-    person: Option<Reason>,
+    degraded_reason: Option<Reason>,
     /// Whether it is part of a step that takes its time.
-    is_awaited: bool,
+    is_pending: bool,
     message: String,
 }
 
-impl Findings {
+impl ConditionInputs {
     pub fn new(observed: &Observed, outcome: &Outcome, formation: Formation, members: &[MemberStatus]) -> Self {
         let change = match &outcome.step {
             Some(Step::Change(change)) => Some(change),
             _ => None,
         };
-        let named = named(observed);
-        let votes = |pod: &str| named.is_some_and(|named| named.iter().any(|member| member.voter && member.name == pod));
+        let group = membership(observed);
+        let is_voter = |pod: &str| group.is_some_and(|group| group.iter().any(|member| member.voter && member.name == pod));
         // Who is on its way in or out is not missed; who voted and is not there is.
-        let scaling = change.is_some_and(|change| change.cause == Cause::Scaling);
+        let scaling = change.is_some_and(|change| change.cause == ChangeCause::Scaling);
         let leader = primary(observed);
         let is_group_known = leader.is_some_and(|(member, _)| member.report.is_some());
         let pairs = || observed.members.iter().zip(members);
-        let was_available = is_held(&observed.status, outcome).then(|| message(&observed.status, ConditionType::AVAILABLE));
+        let held_message = is_in_grace_period(&observed.status, outcome).then(|| condition_message(&observed.status, ConditionType::AVAILABLE));
         // No member is ready without a leader. Who was missing before the election, still is.
-        let elects = was_available.is_some() && !is_true(&observed.status, ConditionType::DEGRADED);
-        let is_there = |member: &Member| member.report.as_ref().is_some_and(|report| report.state == MemberState::Member);
+        let in_election = held_message.is_some() && !is_true(&observed.status, ConditionType::DEGRADED);
+        let is_member = |member: &Member| member.report.as_ref().is_some_and(|report| report.state == MemberState::Member);
         let is_quarantined = |member: &&Member| {
             member
                 .report
                 .as_ref()
                 .is_some_and(|report| report.state == MemberState::Quarantined)
         };
-        let is_excused = |member: &Member| observed.restarting.as_ref() == Some(&member.pod) || fenced::takes_part(member);
-        let missing = pairs().filter(|(seen, member)| {
-            unreachable(seen).is_none()
-                && !is_excused(seen)
-                && !(elects && is_there(seen))
+        let is_exempt = |member: &Member| observed.restarting.as_ref() == Some(&member.pod) || fenced::is_participating(member);
+        let missing = pairs().filter(|(polled, member)| {
+            unreachable(polled).is_none()
+                && !is_exempt(polled)
+                && !(in_election && is_member(polled))
                 && if member.voter {
                     !member.ready
                 } else {
-                    votes(&member.pod) || (!scaling && is_group_known)
+                    is_voter(&member.pod) || (!scaling && is_group_known)
                 }
         });
-        let voters = named.map_or_else(
+        let voters = group.map_or_else(
             || members.iter().filter(|member| member.voter).count(),
-            |named| named.iter().filter(|member| member.voter).count(),
+            |group| group.iter().filter(|member| member.voter).count(),
         );
-        let heard = |member: &Member| member.report.is_some() || member.lately;
-        let ready_voters = pairs().filter(|(seen, member)| member.voter && member.ready && heard(seen));
+        let responded = |member: &Member| member.report.is_some() || member.responded_recently;
+        let ready_voters = pairs().filter(|(polled, member)| member.voter && member.ready && responded(polled));
         let generation = observed.cluster.metadata.generation;
         let rollout = match &outcome.step {
             Some(Step::Restart(restart)) => Some(restart.to_string()),
             _ => None,
         };
-        Findings {
-            maintenance: Maintenance::of(observed, outcome),
+        ConditionInputs {
+            maintenance: MaintenanceState::of(observed, outcome),
             formation,
             leader: leader.map(|(member, _)| member.pod.clone()),
             is_group_known,
@@ -149,37 +149,37 @@ impl Findings {
             skewed: outcome.skewed.clone(),
             unreachable: observed.members.iter().filter_map(unreachable).collect(),
             operator_secret: observed.names().operator_tls_secret(),
-            is_any_heard: observed.members.iter().any(heard),
-            obstacles: outcome.obstacles.clone(),
-            paused: (observed.cluster.spec.maintenance.paused).then(|| held_back(outcome)),
+            any_responded: observed.members.iter().any(responded),
+            blockers: outcome.blockers.clone(),
+            paused: (observed.cluster.spec.maintenance.paused).then(|| deferred_work(outcome)),
             rollout,
             fenced: fenced::message(observed),
             fenced_voters: pairs()
-                .filter(|(seen, member)| member.voter && !member.ready && fenced::takes_part(seen))
+                .filter(|(polled, member)| member.voter && !member.ready && fenced::is_participating(polled))
                 .count(),
             stuck: stuck_message(observed),
-            waits_for: match &outcome.step {
-                Some(Step::Wait(what)) => Some(what.clone()),
+            waiting_for: match &outcome.step {
+                Some(Step::Wait(text)) => Some(text.clone()),
                 Some(Step::Fence { pod, .. }) => Some(format!("changing the fence of {pod}")),
                 _ => None,
             },
             change: change.map(|change| {
                 // What the leader said to it tells more than what was to be done.
-                let told = match &outcome.trouble {
-                    Some(Error::Waits(why) | Error::Halted { message: why, .. }) => why.clone(),
-                    _ => change.act.to_string(),
+                let detail = match &outcome.error {
+                    Some(Error::Pending(response) | Error::Halted { message: response, .. }) => response.clone(),
+                    _ => change.action.to_string(),
                 };
-                (change.cause, told)
+                (change.cause, detail)
             }),
             volume_step: match &outcome.step {
-                Some(Step::Volumes(act)) => Some((act.reason(), act.to_string())),
+                Some(Step::Volumes(action)) => Some((action.reason(), action.to_string())),
                 _ => None,
             },
-            volume_trouble: super::volumes::trouble(observed),
-            settings: outcome.settings.as_ref().map(Trouble::of),
-            trouble: outcome.trouble.as_ref().map(Trouble::of),
-            troubled_for: outcome.troubled_for,
-            was_available,
+            volume_problem: super::volumes::problem(observed),
+            settings_failure: outcome.settings_error.as_ref().map(Failure::of),
+            failure: outcome.error.as_ref().map(Failure::of),
+            failing_for: outcome.failing_for,
+            held_message,
             was_converged: find(&observed.status.conditions, ConditionType::PROGRESSING).is_some_and(|progressing| {
                 progressing.reason == Reason::CONVERGED.as_str() && progressing.observed_generation == generation
             }),
@@ -202,7 +202,7 @@ impl Findings {
         }
         let lost = |message| no(Reason::QUORUM_LOST, message);
         let quorum = self.voters / 2 + 1;
-        match (&self.leader, &self.was_available) {
+        match (&self.leader, &self.held_message) {
             (Some(leader), _) if self.ready_voters + self.fenced_voters >= quorum => yes(format!(
                 "{leader} leads, {} of {} members are ready",
                 self.ready_voters, self.voters
@@ -210,7 +210,7 @@ impl Findings {
             (_, Some(message)) => yes(message.clone()),
             // Those that were not heard may well be a quorum with those that were.
             _ if !self.unreachable.is_empty() && self.ready_voters + self.unreachable.len() >= quorum => {
-                self.not_asked(ConditionType::AVAILABLE)
+                self.unknown(ConditionType::AVAILABLE)
             }
             (Some(leader), _) => lost(format!(
                 "{leader} leads, but {} of {} members are ready and {quorum} are needed: look at the pods that are not",
@@ -235,47 +235,47 @@ impl Findings {
             return no(Reason::PAUSED, message);
         }
         let forming = self.formation != Formation::Formed;
-        match &self.trouble {
+        match &self.failure {
             // A step of the plan says below what it waits for.
-            Some(trouble) if trouble.is_awaited && (forming || self.change.is_some() || self.rollout.is_some()) => {}
-            Some(trouble) if trouble.person == Some(Reason::CHANGE_REFUSED) && self.change.is_some() => {}
-            Some(trouble) if !self.is_passing(trouble) => return yes(Reason::APPLYING, not_applied(trouble)),
+            Some(failure) if failure.is_pending && (forming || self.change.is_some() || self.rollout.is_some()) => {}
+            Some(failure) if failure.degraded_reason == Some(Reason::CHANGE_REFUSED) && self.change.is_some() => {}
+            Some(failure) if !self.is_transient(failure) => return yes(Reason::APPLYING, not_applied(failure)),
             _ => {}
         }
         if forming {
-            let awaited = self.trouble.as_ref().map(|trouble| trouble.message.clone());
-            let message = self.waits_for.clone().or(awaited);
+            let pending = self.failure.as_ref().map(|failure| failure.message.clone());
+            let message = self.waiting_for.clone().or(pending);
             return yes(Reason::FORMING, message.unwrap_or_else(|| "the group is being formed".to_owned()));
         }
-        if let Some((cause, what)) = &self.change {
+        if let Some((cause, text)) = &self.change {
             let reason = match cause {
-                Cause::Scaling => Reason::SCALING,
-                Cause::Replacing => Reason::REPLACING_MEMBER,
+                ChangeCause::Scaling => Reason::SCALING,
+                ChangeCause::Replacing => Reason::REPLACING_MEMBER,
             };
-            return yes(reason, what.clone());
+            return yes(reason, text.clone());
         }
-        if let Some((reason, what)) = &self.volume_step {
-            return yes(*reason, what.clone());
+        if let Some((reason, text)) = &self.volume_step {
+            return yes(*reason, text.clone());
         }
-        if let Some(what) = &self.waits_for {
-            return yes(Reason::APPLYING, what.clone());
+        if let Some(text) = &self.waiting_for {
+            return yes(Reason::APPLYING, text.clone());
         }
         if let Some(message) = &self.rollout {
             return yes(Reason::ROLLING_OUT, message.clone());
         }
-        match &self.settings {
-            Some(settings) if settings.is_awaited => return yes(Reason::ROLLING_OUT, settings.message.clone()),
-            Some(settings) if !self.is_passing(settings) => return yes(Reason::APPLYING, not_applied(settings)),
+        match &self.settings_failure {
+            Some(settings) if settings.is_pending => return yes(Reason::ROLLING_OUT, settings.message.clone()),
+            Some(settings) if !self.is_transient(settings) => return yes(Reason::APPLYING, not_applied(settings)),
             _ => {}
         }
         if !self.is_group_known && !self.was_converged {
             // What the members still lack of this generation, only their leader can tell.
-            return match self.is_any_heard || self.unreachable.is_empty() {
+            return match self.any_responded || self.unreachable.is_empty() {
                 true => yes(
                     Reason::APPLYING,
                     "what is left to be done for the members is known once one of them leads".to_owned(),
                 ),
-                false => self.not_asked(ConditionType::PROGRESSING),
+                false => self.unknown(ConditionType::PROGRESSING),
             };
         }
         no(Reason::CONVERGED, "everything is as the spec says".to_owned())
@@ -283,18 +283,18 @@ impl Findings {
 
     fn degraded(&self) -> Observation {
         let yes = |reason, message: String| Observation::new(ConditionType::DEGRADED, true, reason, message);
-        let troubles = || [&self.trouble, &self.settings].into_iter().flatten();
-        if let Some((reason, trouble)) = troubles().find_map(|trouble| Some((trouble.person?, trouble))) {
-            return yes(reason, trouble.message.clone());
+        let failures = || [&self.failure, &self.settings_failure].into_iter().flatten();
+        if let Some((reason, failure)) = failures().find_map(|failure| Some((failure.degraded_reason?, failure))) {
+            return yes(reason, failure.message.clone());
         }
-        if let Some(trouble) = troubles().find(|trouble| !trouble.is_awaited && self.troubled_for >= LASTING) {
-            return yes(Reason::APPLY_FAILED, not_applied(trouble));
+        if let Some(failure) = failures().find(|failure| !failure.is_pending && self.failing_for >= DEGRADED_AFTER) {
+            return yes(Reason::APPLY_FAILED, not_applied(failure));
         }
         if let Some(stuck) = &self.stuck {
             return yes(Reason::ROLLOUT_STUCK, self.with_missing(stuck));
         }
         // A lost volume is why its member is missing; other trouble with volumes is less urgent than a missing member.
-        if let Some((Reason::VOLUME_LOST, message)) = &self.volume_trouble {
+        if let Some((Reason::VOLUME_LOST, message)) = &self.volume_problem {
             return yes(Reason::VOLUME_LOST, message.clone());
         }
         if !self.quarantined.is_empty() {
@@ -304,7 +304,7 @@ impl Findings {
             );
             return yes(Reason::QUARANTINED, self.with_missing(&damaged));
         }
-        let blocked = told(&self.obstacles);
+        let blocked = format_blockers(&self.blockers);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
             let missing = match self.missing.as_slice() {
                 [pod] => format!("{pod} is missing or not ready"),
@@ -321,12 +321,12 @@ impl Findings {
             return yes(Reason::POD_BLOCKED, blocked);
         }
         if self.formation == Formation::Formed && !self.unreachable.is_empty() {
-            return match self.is_any_heard {
-                true => yes(Reason::MEMBERS_UNREACHABLE, self.could_not_ask()),
-                false => self.not_asked(ConditionType::DEGRADED),
+            return match self.any_responded {
+                true => yes(Reason::MEMBERS_UNREACHABLE, self.unreachable_message()),
+                false => self.unknown(ConditionType::DEGRADED),
             };
         }
-        if let Some((reason, message)) = &self.volume_trouble {
+        if let Some((reason, message)) = &self.volume_problem {
             return yes(*reason, message.clone());
         }
         if let Some(fenced) = &self.fenced {
@@ -338,7 +338,7 @@ impl Findings {
                 format!("the clock of {pods} is more than 1 s from the median of the voters' clocks: synchronise the nodes' clocks");
             return yes(Reason::CLOCK_SKEW, message);
         }
-        let message = match self.trouble {
+        let message = match self.failure {
             Some(_) => "no member is missing; what is not applied yet is said by Progressing",
             None => "nothing is wrong",
         };
@@ -353,20 +353,20 @@ impl Findings {
             return Observation::new(ConditionType::READY, false, Reason::QUORUM_LOST, message);
         }
         // A pause may hide a spec that is not carried out: then the members do not run this generation.
-        let behind = self.paused.as_ref().is_some_and(|waiting| !waiting.is_empty());
-        let hindrances = [
+        let has_deferred = self.paused.as_ref().is_some_and(|waiting| !waiting.is_empty());
+        let checks = [
             (degraded, degraded.status == ConditionStatus::True),
-            (progressing, progressing.status == ConditionStatus::True || behind),
+            (progressing, progressing.status == ConditionStatus::True || has_deferred),
             (available, available.status != ConditionStatus::True),
             (progressing, progressing.status == ConditionStatus::Unknown),
             (degraded, degraded.status == ConditionStatus::Unknown),
         ];
-        let (status, reason, by) = match hindrances.into_iter().find(|(_, hinders)| *hinders) {
+        let (status, reason, source) = match checks.into_iter().find(|(_, blocks)| *blocks) {
             None => (ConditionStatus::True, Reason::READY, available),
-            Some((by, _)) if by.status == ConditionStatus::Unknown => (ConditionStatus::Unknown, by.reason, by),
-            Some((by, _)) => (ConditionStatus::False, by.reason, by),
+            Some((source, _)) if source.status == ConditionStatus::Unknown => (ConditionStatus::Unknown, source.reason, source),
+            Some((source, _)) => (ConditionStatus::False, source.reason, source),
         };
-        Observation::new(ConditionType::READY, status, reason, by.message.clone())
+        Observation::new(ConditionType::READY, status, reason, source.message.clone())
     }
 
     fn with_missing(&self, message: &str) -> String {
@@ -377,104 +377,104 @@ impl Findings {
     }
 
     /// Whether it may be over in a moment, while everything of this generation has been applied before.
-    fn is_passing(&self, trouble: &Trouble) -> bool {
-        self.was_converged && trouble.person.is_none() && !trouble.is_awaited && self.troubled_for < GRACE
+    fn is_transient(&self, failure: &Failure) -> bool {
+        self.was_converged && failure.degraded_reason.is_none() && !failure.is_pending && self.failing_for < STATUS_GRACE_PERIOD
     }
 
-    fn not_asked(&self, type_: ConditionType) -> Observation {
-        Observation::new(type_, ConditionStatus::Unknown, Reason::MEMBERS_UNREACHABLE, self.could_not_ask())
+    fn unknown(&self, type_: ConditionType) -> Observation {
+        Observation::new(type_, ConditionStatus::Unknown, Reason::MEMBERS_UNREACHABLE, self.unreachable_message())
     }
 
-    fn could_not_ask(&self) -> String {
+    fn unreachable_message(&self) -> String {
         format!(
             "the operator has no answer from members that may well serve: {}; look at the NetworkPolicies between the operator's namespace and \
              port 9443, and at the Secret {}",
-            told(&self.unreachable),
+            format_blockers(&self.unreachable),
             self.operator_secret
         )
     }
 }
 
-impl Trouble {
+impl Failure {
     fn of(error: &Error) -> Self {
-        let person = match error {
+        let degraded_reason = match error {
             Error::Halted { reason, .. } => Some(*reason),
             Error::NotOwned { .. } => Some(Reason::OBJECT_NOT_OWNED),
             Error::InvalidSpec { .. } => Some(Reason::INVALID_SPEC),
             Error::SecretLost { .. } => Some(Reason::SECRET_LOST),
-            _ if error.kind() == Kind::Refused => Some(Reason::APPLY_FAILED),
+            _ if error.kind() == ErrorKind::Permanent => Some(Reason::APPLY_FAILED),
             _ => None,
         };
-        Trouble {
-            person,
-            is_awaited: error.is_awaited(),
+        Failure {
+            degraded_reason,
+            is_pending: error.is_pending(),
             message: chain(error),
         }
     }
 }
 
 /// What waits for the end of a pause.
-fn held_back(outcome: &Outcome) -> Vec<String> {
-    let mut waiting = outcome.differs.clone();
+fn deferred_work(outcome: &Outcome) -> Vec<String> {
+    let mut waiting = outcome.drifted.clone();
     match &outcome.step {
-        None | Some(Step::Set | Step::Settings | Step::Converged | Step::MarkFormed | Step::Hibernate) => {}
+        None | Some(Step::StatefulSet | Step::Settings | Step::Converged | Step::MarkFormed | Step::Hibernate) => {}
         Some(Step::Rebuild(_)) => waiting.push("spec.rebuild".to_owned()),
-        Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.act)),
+        Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.action)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
-        Some(Step::Volumes(act)) => waiting.push(act.to_string()),
+        Some(Step::Volumes(action)) => waiting.push(action.to_string()),
         Some(Step::Fence { pod, .. }) => waiting.push(format!("the fence of {pod}")),
-        Some(Step::Wait(what)) => waiting.push(what.clone()),
-        Some(Step::Intend(_) | Step::Renew(_) | Step::Initialize { .. }) => waiting.push("the formation of the group".to_owned()),
-        Some(Step::FormationLost(what)) => waiting.push(what.clone()),
+        Some(Step::Wait(text)) => waiting.push(text.clone()),
+        Some(Step::RecordIntent(_) | Step::RecreateBlank(_) | Step::Initialize { .. }) => waiting.push("the formation of the group".to_owned()),
+        Some(Step::FormationLost(text)) => waiting.push(text.clone()),
     }
-    let troubles = [&outcome.settings, &outcome.trouble].into_iter().flatten();
-    waiting.extend(troubles.map(|error| chain(error)));
+    let errors = [&outcome.settings_error, &outcome.error].into_iter().flatten();
+    waiting.extend(errors.map(|error| chain(error)));
     waiting
 }
 
 /// A member that was not heard, and that may well be there.
-fn unreachable(member: &Member) -> Option<Obstacle> {
-    if member.lately {
+fn unreachable(member: &Member) -> Option<PodBlocker> {
+    if member.responded_recently {
         return None;
     }
-    let why = match member.heard() {
-        Heard::Report(_) => return None,
-        Heard::NotAsked(why) => why,
-        Heard::Silent(why) if member.is_pod_ready() => why,
-        Heard::Silent(_) => return None,
+    let cause = match member.poll_result() {
+        PollResult::Report(_) => return None,
+        PollResult::NotPolled(cause) => cause,
+        PollResult::NoResponse(cause) if member.is_pod_ready() => cause,
+        PollResult::NoResponse(_) => return None,
     };
-    Some(Obstacle {
+    Some(PodBlocker {
         pod: member.pod.clone(),
-        why: why.to_owned(),
+        cause: cause.to_owned(),
     })
 }
 
 /// Whether Available has been true and may stay so: an election takes a second.
-pub(super) fn is_held(status: &KvClusterStatus, outcome: &Outcome) -> bool {
-    is_true(status, ConditionType::AVAILABLE) && outcome.unavailable_for < GRACE
+pub(super) fn is_in_grace_period(status: &KvClusterStatus, outcome: &Outcome) -> bool {
+    is_true(status, ConditionType::AVAILABLE) && outcome.unavailable_for < STATUS_GRACE_PERIOD
 }
 
 fn is_true(status: &KvClusterStatus, type_: ConditionType) -> bool {
     find(&status.conditions, type_).is_some_and(|condition| condition.status == ConditionStatus::True.as_str())
 }
 
-fn message(status: &KvClusterStatus, type_: ConditionType) -> String {
+fn condition_message(status: &KvClusterStatus, type_: ConditionType) -> String {
     find(&status.conditions, type_).map_or_else(String::new, |condition| condition.message.clone())
 }
 
-fn not_applied(trouble: &Trouble) -> String {
-    format!("not everything of this spec is applied: {}", trouble.message)
+fn not_applied(failure: &Failure) -> String {
+    format!("not everything of this spec is applied: {}", failure.message)
 }
 
 /// Pods with the same trouble are named together.
-fn told(obstacles: &[Obstacle]) -> String {
+fn format_blockers(blockers: &[PodBlocker]) -> String {
     let mut groups: Vec<(Vec<&str>, &str)> = Vec::new();
-    for Obstacle { pod, why } in obstacles {
-        match groups.iter_mut().find(|(_, known)| known == why) {
+    for PodBlocker { pod, cause } in blockers {
+        match groups.iter_mut().find(|(_, group_cause)| group_cause == cause) {
             Some((pods, _)) => pods.push(pod),
-            None => groups.push((vec![pod], why)),
+            None => groups.push((vec![pod], cause)),
         }
     }
-    let texts: Vec<String> = groups.iter().map(|(pods, why)| format!("{}: {why}", pods.join(", "))).collect();
+    let texts: Vec<String> = groups.iter().map(|(pods, cause)| format!("{}: {cause}", pods.join(", "))).collect();
     texts.join("; ")
 }

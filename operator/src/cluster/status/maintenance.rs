@@ -11,43 +11,43 @@ use kvfleet_crds::{
 use super::rebuild;
 use crate::cluster::observe::{
     Member, Observed,
-    hibernation::{self, Phase},
+    hibernation::{self, HibernationPhase},
 };
 use crate::cluster::outcome::Outcome;
 use crate::cluster::plan::Step;
 
-const ASLEEP: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
+const HIBERNATED_MESSAGE: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
 
-pub(super) struct Maintenance {
-    hibernation: Option<Phase>,
+pub(super) struct MaintenanceState {
+    hibernation: Option<HibernationPhase>,
     /// The group was formed a moment ago, and has not been whole yet.
     is_starting: bool,
     missing_claims: Vec<String>,
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
-    has_trouble: bool,
+    has_error: bool,
     rebuilding: Option<String>,
-    refusal: Option<String>,
+    rebuild_rejection: Option<String>,
     rotation: Option<String>,
 }
 
-impl Maintenance {
+impl MaintenanceState {
     pub(super) fn of(observed: &Observed, outcome: &Outcome) -> Self {
         let trust = outcome.trust.as_ref().or(observed.status.trust.as_ref());
-        let refused = rebuild::record(observed).filter(|record| record.phase == RebuildPhase::Refused);
+        let rejected = rebuild::record(observed).filter(|record| record.phase == RebuildPhase::Refused);
         let progressing = find(&observed.status.conditions, ConditionType::PROGRESSING);
-        Maintenance {
+        MaintenanceState {
             is_starting: outcome.is_just_formed && progressing.is_some_and(|before| before.reason == Reason::FORMING.as_str()),
             hibernation: hibernation::phase(observed),
             missing_claims: hibernation::missing_claims(observed),
             is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
-            is_any_pod_blocked: !outcome.obstacles.is_empty(),
-            has_trouble: outcome.trouble.as_ref().is_some_and(|error| !error.is_awaited()),
+            is_any_pod_blocked: !outcome.blockers.is_empty(),
+            has_error: outcome.error.as_ref().is_some_and(|error| !error.is_pending()),
             rebuilding: match &outcome.step {
-                Some(Step::Rebuild(act)) => Some(act.to_string()),
+                Some(Step::Rebuild(action)) => Some(action.to_string()),
                 _ => None,
             },
-            refusal: refused.map(|record| record.message),
+            rebuild_rejection: rejected.map(|record| record.message),
             rotation: trust.and_then(|trust| trust.rotation.clone()).filter(|_| observed.shard == 0),
         }
     }
@@ -55,22 +55,22 @@ impl Maintenance {
     pub(super) fn amend(&self, available: &mut Observation, progressing: &mut Observation, degraded: &mut Observation) {
         let is_idle = progressing.reason == Reason::CONVERGED;
         let awaits_settings = progressing.reason == Reason::ROLLING_OUT;
-        let keeps_its_words = self.has_trouble || progressing.reason == Reason::PAUSED;
-        let mut progress = |holds, reason, message: &str| {
-            if !keeps_its_words || is_idle {
-                set(progressing, holds, reason, message);
+        let keep_progressing = self.has_error || progressing.reason == Reason::PAUSED;
+        let mut progress = |status, reason, message: &str| {
+            if !keep_progressing || is_idle {
+                set(progressing, status, reason, message);
             }
         };
-        let misses_members = [Reason::MEMBER_MISSING, Reason::MEMBERS_UNREACHABLE].contains(&degraded.reason);
+        let members_missing = [Reason::MEMBER_MISSING, Reason::MEMBERS_UNREACHABLE].contains(&degraded.reason);
         let is_available = available.status == ConditionStatus::True;
         match &self.hibernation {
-            Some(Phase::Held(claim)) => {
+            Some(HibernationPhase::Blocked(claim)) => {
                 let message = format!(
                     "maintenance.hibernated waits: the volume claim {claim} is deleted or lost, and its data would go with its pod"
                 );
                 progress(true, Reason::HIBERNATING, &message);
             }
-            Some(phase @ (Phase::Stopping | Phase::Asleep)) => {
+            Some(phase @ (HibernationPhase::Stopping | HibernationPhase::Hibernated)) => {
                 let loss = (!self.missing_claims.is_empty()).then(|| {
                     format!(
                         "the members are stopped, and volume claims are deleted or lost ({}): restore them, or set \
@@ -78,22 +78,22 @@ impl Maintenance {
                         self.missing_claims.join(", ")
                     )
                 });
-                let asleep = loss.as_deref().unwrap_or(ASLEEP);
+                let stopped = loss.as_deref().unwrap_or(HIBERNATED_MESSAGE);
                 match phase {
-                    Phase::Asleep => progress(false, Reason::HIBERNATED, asleep),
+                    HibernationPhase::Hibernated => progress(false, Reason::HIBERNATED, stopped),
                     _ => progress(true, Reason::HIBERNATING, "the members flush their data and stop"),
                 }
                 if !(is_available && self.is_any_pod_ready) {
-                    set(available, false, Reason::HIBERNATED, asleep);
+                    set(available, false, Reason::HIBERNATED, stopped);
                 }
-                if loss.is_some() && (misses_members || degraded.reason == Reason::HEALTHY) {
-                    set(degraded, true, Reason::MEMBER_MISSING, asleep);
-                } else if misses_members {
+                if loss.is_some() && (members_missing || degraded.reason == Reason::HEALTHY) {
+                    set(degraded, true, Reason::MEMBER_MISSING, stopped);
+                } else if members_missing {
                     set(degraded, false, Reason::HEALTHY, "nothing is wrong");
                 }
             }
-            Some(Phase::Waking)
-                if !self.is_any_pod_blocked && (misses_members || (!is_available && degraded.reason == Reason::HEALTHY)) =>
+            Some(HibernationPhase::Waking)
+                if !self.is_any_pod_blocked && (members_missing || (!is_available && degraded.reason == Reason::HEALTHY)) =>
             {
                 let message = "the members start after a hibernation";
                 progress(true, Reason::WAKING, message);
@@ -102,17 +102,17 @@ impl Maintenance {
                     set(available, false, Reason::WAKING, message);
                 }
             }
-            None if self.is_starting && !self.is_any_pod_blocked && (misses_members || awaits_settings || !is_available) => {
+            None if self.is_starting && !self.is_any_pod_blocked && (members_missing || awaits_settings || !is_available) => {
                 let message = "the group is formed, and its members are getting ready";
                 progress(true, Reason::FORMING, message);
-                if misses_members {
+                if members_missing {
                     set(degraded, false, Reason::HEALTHY, "nothing is wrong");
                 }
                 if available.reason == Reason::QUORUM_LOST {
                     set(available, false, Reason::NOT_FORMED, message);
                 }
             }
-            Some(Phase::Waking) | None => match (&self.rebuilding, &self.rotation) {
+            Some(HibernationPhase::Waking) | None => match (&self.rebuilding, &self.rotation) {
                 (Some(message), _) => progress(true, Reason::REBUILDING, message),
                 (_, Some(message)) if is_idle => progress(true, Reason::ROTATING_TRUST, message),
                 _ => {}
@@ -123,12 +123,12 @@ impl Maintenance {
                 .message
                 .push_str("; if a majority is permanently lost, spec.rebuild goes on from the survivors");
         }
-        match &self.refusal {
-            Some(refusal) if degraded.status == ConditionStatus::True => {
-                let message = format!("{refusal}. Also: {}", degraded.message);
+        match &self.rebuild_rejection {
+            Some(rebuild_rejection) if degraded.status == ConditionStatus::True => {
+                let message = format!("{rebuild_rejection}. Also: {}", degraded.message);
                 set(degraded, true, Reason::REBUILD_REFUSED, &message);
             }
-            Some(refusal) => set(degraded, true, Reason::REBUILD_REFUSED, refusal),
+            Some(rebuild_rejection) => set(degraded, true, Reason::REBUILD_REFUSED, rebuild_rejection),
             None => {}
         }
     }

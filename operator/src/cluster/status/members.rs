@@ -1,6 +1,6 @@
 //! The members' part of the status.
 
-use kvfleet_api::admin::{DiskRoom, MemberReport, MemberState, Role};
+use kvfleet_api::admin::{DiskStats, MemberReport, MemberState, Role};
 use kvfleet_crds::{
     cluster::{MemberRole, MemberStatus, ShardStatus},
     quantity::Quantity,
@@ -8,13 +8,13 @@ use kvfleet_crds::{
 
 use super::volumes::disk;
 use crate::cluster::observe::{
-    Heard, Observed,
-    members::{is_raising, primary},
+    PollResult, Observed,
+    members::{is_level_raise_pending, primary},
     volumes::Volumes,
 };
 
-const KIBI: u64 = 1 << 10;
-const MEBI: u64 = 1 << 20;
+const KIB: u64 = 1 << 10;
+const MIB: u64 = 1 << 20;
 
 pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_bytes: Option<u64>, usage_due: bool) -> Vec<MemberStatus> {
     let membership = primary(observed)
@@ -27,20 +27,20 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
         .map(|member| {
             let before = old.and_then(|shard| shard.members.iter().find(|before| before.pod == member.pod));
             // Who was heard a moment ago, or could not be asked, is what it was, as far as its pod does not say otherwise.
-            let (report, kept) = match member.heard() {
-                Heard::Report(report) => (Some(report), None),
-                Heard::NotAsked(_) => (None, before),
-                Heard::Silent(_) => (None, before.filter(|_| member.lately)),
+            let (report, kept) = match member.poll_result() {
+                PollResult::Report(report) => (Some(report), None),
+                PollResult::NotPolled(_) => (None, before),
+                PollResult::NoResponse(_) => (None, before.filter(|_| member.responded_recently)),
             };
-            let told = report.map(|report| report.id.to_string()).or_else(|| before?.id.clone());
+            let last_id = report.map(|report| report.id.to_string()).or_else(|| before?.id.clone());
             let (id, voter) = match (membership, before) {
                 (Some(membership), _) => {
-                    let votes = membership.iter().any(|known| known.voter && Some(known.id.to_string()) == told);
-                    (told, votes)
+                    let is_voter = membership.iter().any(|entry| entry.voter && Some(entry.id.to_string()) == last_id);
+                    (last_id, is_voter)
                 }
                 // While no member leads, one that voted before is not forgotten for the one that is in its place now.
                 (None, Some(before)) if before.voter && before.id.is_some() => (before.id.clone(), true),
-                (None, _) => (told, false),
+                (None, _) => (last_id, false),
             };
             // One that is blank has nothing that a person could want to know of.
             let used = report
@@ -58,11 +58,11 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                 // Both: the Service sends requests only to a pod that Kubernetes, too, calls ready.
                 ready: report.map_or_else(|| kept.is_some_and(|kept| kept.ready), |report| report.ready) && member.is_pod_ready(),
                 storage_used: match (used_before, used) {
-                    (Some(before), Some(used)) if usage_due && is_news(&before, used, storage_bytes) => Some(rounded(used, storage_bytes)),
+                    (Some(before), Some(used)) if usage_due && is_significant(&before, used, storage_bytes) => Some(rounded(used, storage_bytes)),
                     (None, Some(used)) => Some(rounded(used, storage_bytes)),
                     (before, _) => before,
                 },
-                storage_room: room(
+                storage_room: free_space(
                     before.and_then(|before| before.storage_room.clone()),
                     disk(&volumes, member),
                     usage_due,
@@ -73,11 +73,11 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
 }
 
 /// In the steps of what is used: finer when little is left.
-fn room(before: Option<Quantity>, disk: Option<DiskRoom>, usage_due: bool) -> Option<Quantity> {
-    let Some(DiskRoom { size, room }) = disk else { return before };
-    let has_moved = |told: u64| told.abs_diff(room) >= if told.min(room) <= size / 5 { size / 100 } else { size / 20 };
-    let kept = before.filter(|before| !(usage_due && before.bytes().map_or(true, has_moved)));
-    kept.or_else(|| Some(rounded(room, Some(size))))
+fn free_space(before: Option<Quantity>, disk: Option<DiskStats>, usage_due: bool) -> Option<Quantity> {
+    let Some(DiskStats { size, room: free }) = disk else { return before };
+    let has_changed = |reported: u64| reported.abs_diff(free) >= if reported.min(free) <= size / 5 { size / 100 } else { size / 20 };
+    let kept = before.filter(|before| !(usage_due && before.bytes().map_or(true, has_changed)));
+    kept.or_else(|| Some(rounded(free, Some(size))))
 }
 
 fn role(role: Role) -> MemberRole {
@@ -90,13 +90,13 @@ fn role(role: Role) -> MemberRole {
 
 /// Whether a person would want to know. The log's segments and the engine's files come and go by some percent of a small volume with
 /// nothing written; how full it is matters to the percent only when it is almost full.
-fn is_news(told: &Quantity, used: u64, storage_bytes: Option<u64>) -> bool {
-    let (Ok(told), Some(total)) = (told.bytes(), storage_bytes) else {
+fn is_significant(reported: &Quantity, used: u64, storage_bytes: Option<u64>) -> bool {
+    let (Ok(reported), Some(total)) = (reported.bytes(), storage_bytes) else {
         return true;
     };
-    let almost_full = told.max(used) >= total / 5 * 4;
+    let almost_full = reported.max(used) >= total / 5 * 4;
     let step = if almost_full { total / 100 } else { total / 20 };
-    told.abs_diff(used) >= step.max(1)
+    reported.abs_diff(used) >= step.max(1)
 }
 
 /// The feature level, and the highest one that all members know while one of them knows more than the level.
@@ -107,25 +107,25 @@ pub(super) fn levels(observed: &Observed, old: Option<&ShardStatus>) -> (Option<
     let Some(leader) = primary(observed).and_then(|(leader, _)| leader.report.as_ref()) else {
         return kept;
     };
-    let (Some(level), false) = (leader.level, is_raising(observed)) else {
+    let (Some(level), false) = (leader.level, is_level_raise_pending(observed)) else {
         return kept;
     };
-    let known = |report: &MemberReport| report.supported_levels.highest;
+    let max_level = |report: &MemberReport| report.supported_levels.highest;
     let reports = || observed.members.iter().filter_map(|member| member.report.as_ref());
-    let all = reports().map(known).min().filter(|_| reports().any(|report| known(report) > level));
+    let common = reports().map(max_level).min().filter(|_| reports().any(|report| max_level(report) > level));
     // Who does not answer at the moment may be the one that knows less.
-    let all_answer = observed.members.iter().all(|member| member.report.is_some());
-    (Some(level), if all_answer || all.is_none() { all } else { kept.1 })
+    let all_responded = observed.members.iter().all(|member| member.report.is_some());
+    (Some(level), if all_responded || common.is_none() { common } else { kept.1 })
 }
 
 /// Down to a step of 1% of the volume.
 fn rounded(used: u64, storage_bytes: Option<u64>) -> Quantity {
-    let step = storage_bytes.map_or(MEBI, |bytes| bytes / 100).max(1);
+    let step = storage_bytes.map_or(MIB, |bytes| bytes / 100).max(1);
     let stepped = used / step * step;
     let text = match stepped {
         0 => "0".to_owned(),
-        small if small < 10 * MEBI => format!("{}Ki", small / KIBI),
-        large => format!("{}Mi", large / MEBI),
+        small if small < 10 * MIB => format!("{}Ki", small / KIB),
+        large => format!("{}Mi", large / MIB),
     };
     Quantity::from(text.as_str())
 }

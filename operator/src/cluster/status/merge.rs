@@ -11,14 +11,14 @@ use kvfleet_crds::{
 };
 
 /// What a look at one shard has found.
-pub struct Part {
+pub struct ShardPart {
     pub status: KvClusterStatus,
     /// Whether it is being added and holds no tenant yet: the cluster is available without it.
     pub is_added: bool,
 }
 
 /// The parts are in the order of their shards. What is the same for all is taken from the first.
-pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Time) -> KvClusterStatus {
+pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now: &Time) -> KvClusterStatus {
     let ready: i32 = parts.iter().filter_map(|part| part.status.ready_replicas).sum();
     let ready_members = Some(format!("{ready}/{}", parts.len() * usize::try_from(replicas).unwrap_or_default()));
     let first = match parts {
@@ -74,37 +74,37 @@ pub fn merge(parts: &[Part], previous: &KvClusterStatus, replicas: i32, now: &Ti
 }
 
 /// The condition of the shard that is worst off, the first of equals, with the name of that shard.
-fn worst(parts: &[Part], type_: &str) -> Option<Condition> {
+fn worst(parts: &[ShardPart], type_: &str) -> Option<Condition> {
     let is_available = type_ == ConditionType::AVAILABLE.as_str();
-    let is_good_news = is_available || type_ == ConditionType::READY.as_str();
-    let rank = |condition: &Condition| match (condition.status.as_str(), is_good_news) {
+    let true_is_healthy = is_available || type_ == ConditionType::READY.as_str();
+    let rank = |condition: &Condition| match (condition.status.as_str(), true_is_healthy) {
         ("False", true) | ("True", false) => 0,
         ("Unknown", _) => 1,
         _ => 2,
     };
     let counted = parts.iter().enumerate().filter(|(_, part)| !(is_available && part.is_added));
-    let found: Vec<(usize, &Part, &Condition)> = counted
+    let found: Vec<(usize, &ShardPart, &Condition)> = counted
         .filter_map(|(index, part)| Some((index, part, part.status.conditions.iter().find(|own| own.type_ == type_)?)))
         .collect();
     // A shard that only waits must not hide one that needs a person.
-    let is = |part: &Part, type_| find(&part.status.conditions, type_).is_some_and(|own| own.status == "True");
-    let urgency = |part: &Part| (!is(part, ConditionType::DEGRADED), is(part, ConditionType::AVAILABLE));
+    let is_true = |part: &ShardPart, type_| find(&part.status.conditions, type_).is_some_and(|own| own.status == "True");
+    let urgency = |part: &ShardPart| (!is_true(part, ConditionType::DEGRADED), is_true(part, ConditionType::AVAILABLE));
     let (index, _, chosen) = *found.iter().min_by_key(|(_, part, own)| (rank(own), urgency(part)))?;
-    let alike = found
+    let same_reason = found
         .iter()
         .filter(|(other, _, own)| *other != index && own.reason == chosen.reason);
-    let alike: Vec<String> = alike.map(|(other, ..)| format!("shard {other}")).collect();
+    let same_reason: Vec<String> = same_reason.map(|(other, ..)| format!("shard {other}")).collect();
     let message = if found.len() == parts.len() && found.iter().all(|(.., own)| own.message == chosen.message) {
         chosen.message.clone()
-    } else if is_good_news && chosen.status == "True" {
+    } else if true_is_healthy && chosen.status == "True" {
         format!("{} of {} shards have a leader and a quorum", found.len(), parts.len())
-    } else if alike.is_empty() {
+    } else if same_reason.is_empty() {
         format!("shard {index}: {}", chosen.message)
     } else {
         format!(
             "shard {index}: {} (likewise {}: see status.shards)",
             chosen.message,
-            alike.join(", ")
+            same_reason.join(", ")
         )
     };
     Some(Condition { message, ..chosen.clone() })

@@ -9,7 +9,7 @@ use kvfleet_crds::{
 };
 
 use crate::cluster::observe::Observed;
-use crate::cluster::plan::rebuild::Act;
+use crate::cluster::plan::rebuild::Action;
 use crate::cluster::shard::shard;
 
 pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
@@ -21,25 +21,25 @@ pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
         .as_ref()
         .filter(|request| request.shard == observed.shard);
     if let Some(record) = before.and_then(|shard| shard.rebuild.as_ref()) {
-        let stays = match record.phase {
+        let keep = match record.phase {
             RebuildPhase::Accepted => false,
             RebuildPhase::Fencing | RebuildPhase::Rebuilding => true,
             RebuildPhase::Completed | RebuildPhase::Refused | RebuildPhase::Ignored => request == Some(&record.request),
         };
-        if stays {
+        if keep {
             return Some(record.clone());
         }
     }
     let request = request?.clone();
-    let refused = |why: String| (RebuildPhase::Refused, Act::Refuse(why).to_string());
+    let reject = |reason: String| (RebuildPhase::Refused, Action::Refuse(reason).to_string());
     let available = find(&observed.status.conditions, ConditionType::AVAILABLE).map_or("", |condition| &condition.reason);
     let (phase, message) = if available.is_empty() || observed.cluster.metadata.generation == Some(1) {
         let message = "spec.rebuild was set before this shard was created, so it is about an earlier loss: remove it";
         (RebuildPhase::Ignored, message.to_owned())
     } else if observed.status.cluster_id.as_ref() != Some(&request.acknowledge_data_loss) {
-        refused("rebuild.acknowledgeDataLoss is not the status.clusterId of this KvCluster".to_owned())
+        reject("rebuild.acknowledgeDataLoss is not the status.clusterId of this KvCluster".to_owned())
     } else if ![Reason::QUORUM_LOST.as_str(), Reason::NOT_FORMED.as_str()].contains(&available) {
-        refused(format!(
+        reject(format!(
             "the shard had not lost its quorum (Available said {available}), and a request is not kept for a later loss"
         ))
     } else {
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::observed;
 
-    fn asked(id: &str, generation: i64, available: &str) -> Observed {
+    fn requested(id: &str, generation: i64, available: &str) -> Observed {
         let mut observed = observed(&format!(
             "{{storage: {{size: 1Gi}}, rebuild: {{survivors: [prod-s0-0], acknowledgeDataLoss: {id}}}}}"
         ));
@@ -75,28 +75,28 @@ mod tests {
     }
 
     #[test]
-    fn only_the_clusters_own_id_acknowledges_a_loss() {
-        assert_eq!(phase(&asked("own", 2, "QuorumLost")), RebuildPhase::Accepted);
-        assert_eq!(phase(&asked("other", 2, "QuorumLost")), RebuildPhase::Refused);
+    fn acknowledgement_must_match_the_cluster_id() {
+        assert_eq!(phase(&requested("own", 2, "QuorumLost")), RebuildPhase::Accepted);
+        assert_eq!(phase(&requested("other", 2, "QuorumLost")), RebuildPhase::Refused);
     }
 
     #[test]
-    fn a_request_in_a_new_kvcluster_is_ignored() {
-        assert_eq!(phase(&asked("own", 1, "NotFormed")), RebuildPhase::Ignored);
-        let mut edited_before_the_first_look = asked("own", 2, "NotFormed");
-        edited_before_the_first_look.status.conditions.clear();
-        assert_eq!(phase(&edited_before_the_first_look), RebuildPhase::Ignored);
+    fn request_in_a_new_kvcluster_is_ignored() {
+        assert_eq!(phase(&requested("own", 1, "NotFormed")), RebuildPhase::Ignored);
+        let mut edited_early = requested("own", 2, "NotFormed");
+        edited_early.status.conditions.clear();
+        assert_eq!(phase(&edited_early), RebuildPhase::Ignored);
     }
 
     #[test]
-    fn a_request_is_not_kept_for_a_later_loss() {
+    fn request_is_not_kept_for_a_later_loss() {
         for available in ["QuorumAvailable", "MembersUnreachable", "Hibernated"] {
-            let mut later = asked("own", 3, "QuorumLost");
-            later.status.shards[0].rebuild = record(&asked("own", 2, available));
+            let mut later = requested("own", 3, "QuorumLost");
+            later.status.shards[0].rebuild = record(&requested("own", 2, available));
             assert_eq!(phase(&later), RebuildPhase::Refused, "{available}");
         }
-        let mut healed = asked("own", 2, "QuorumAvailable");
-        healed.status.shards[0].rebuild = record(&asked("own", 2, "QuorumLost"));
+        let mut healed = requested("own", 2, "QuorumAvailable");
+        healed.status.shards[0].rebuild = record(&requested("own", 2, "QuorumLost"));
         assert_eq!(phase(&healed), RebuildPhase::Refused);
     }
 }

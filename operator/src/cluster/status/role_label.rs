@@ -20,21 +20,21 @@ use crate::{
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn follow(context: &Context, observed: &Observed) -> Result<(), Error> {
+pub async fn update(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some((leader, _)) = primary(observed) else {
         return Ok(());
     };
     let namespace = observed.namespace();
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
     for member in &observed.members {
-        let Some(seen) = &member.seen else { continue };
-        let leads = member.pod == leader.pod;
-        if seen.labelled_primary == leads {
+        let Some(info) = &member.pod_info else { continue };
+        let is_primary = member.pod == leader.pod;
+        if info.labelled_primary == is_primary {
             continue;
         }
-        let role = leads.then_some(ROLE_PRIMARY);
+        let role = is_primary.then_some(ROLE_PRIMARY);
         // Merged, not applied: whichever manager set the label, it must come off.
-        let patch = Patch::Merge(json!({ "metadata": { "uid": seen.uid, "labels": { LABEL_ROLE: role } } }));
+        let patch = Patch::Merge(json!({ "metadata": { "uid": info.uid, "labels": { LABEL_ROLE: role } } }));
         match api.patch_metadata(&member.pod, &PatchParams::apply(MANAGER), &patch).await {
             Ok(_) => {}
             // The pod has gone, or another has its name: its event causes the next look.

@@ -6,10 +6,10 @@ use kvfleet_crds::conditions::{Reason, find};
 use super::*;
 use crate::cluster::{
     fixtures::{config, observed, pod, report},
-    observe::{Member, SeenPod, Unheard, members::is_raising, obstacles::Obstacle},
-    outcome::GRACE,
+    observe::{Member, PodInfo, PollError, members::is_level_raise_pending, blockers::PodBlocker},
+    outcome::STATUS_GRACE_PERIOD,
     plan::{
-        membership::{Act, Cause, Change},
+        membership::{Action, ChangeCause, MemberChange},
         restart::{self, Restart},
     },
     validate::validate,
@@ -17,7 +17,7 @@ use crate::cluster::{
 use crate::error::Error;
 
 /// One look at a cluster: what was seen, and what came of the steps.
-struct Look {
+struct Case {
     observed: Observed,
     outcome: Outcome,
 }
@@ -27,15 +27,15 @@ fn now() -> Time {
 }
 
 /// A cluster that is as it should be.
-fn healthy() -> Look {
+fn healthy() -> Case {
     let mut observed = observed("{storage: {size: 1Gi}}");
     for (ordinal, member) in (0..).zip(&mut observed.members) {
-        member.seen = Some(pod("h"));
+        member.pod_info = Some(pod("h"));
         member.report = Some(report(ordinal, if ordinal == 0 { Role::Primary } else { Role::Follower }));
     }
     observed.status.shards = vec![ShardStatus {
         bootstrap_id: Some("1".to_owned()),
-        ..ShardStatus::of(0, Formation::Formed)
+        ..ShardStatus::new(0, Formation::Formed)
     }];
     let outcome = Outcome {
         validated: Some(validate(&observed, &config()).unwrap()),
@@ -43,23 +43,23 @@ fn healthy() -> Look {
         unavailable_for: Duration::MAX,
         ..Outcome::default()
     };
-    Look { observed, outcome }
+    Case { observed, outcome }
 }
 
 /// The same, and status has said so.
-fn well() -> Look {
-    let mut look = healthy();
-    look.observed.status = look.status();
-    look
+fn recorded() -> Case {
+    let mut case = healthy();
+    case.observed.status = case.status();
+    case
 }
 
-impl Look {
+impl Case {
     fn status(&self) -> KvClusterStatus {
         compose(&self.observed, &self.outcome, true, &now())
     }
 
     /// Available, Progressing, Degraded and Ready, each as `True Reason`.
-    fn told(&self) -> Vec<String> {
+    fn conditions(&self) -> Vec<String> {
         let conditions = self.status().conditions.into_iter().take(4);
         conditions
             .map(|condition| format!("{} {}", condition.status, condition.reason))
@@ -67,8 +67,8 @@ impl Look {
     }
 
     #[track_caller]
-    fn tells(&self, conditions: &str) {
-        assert_eq!(self.told().join(", "), conditions);
+    fn assert_is(&self, conditions: &str) {
+        assert_eq!(self.conditions().join(", "), conditions);
     }
 
     fn message(&self, type_: ConditionType) -> String {
@@ -76,12 +76,12 @@ impl Look {
     }
 
     fn rolling_out(&self) -> String {
-        assert_eq!(self.told()[1], "True RollingOut");
+        assert_eq!(self.conditions()[1], "True RollingOut");
         self.message(ConditionType::PROGRESSING)
     }
 
-    fn pods(&mut self) -> impl Iterator<Item = &mut SeenPod> {
-        self.observed.members.iter_mut().filter_map(|member| member.seen.as_mut())
+    fn pods(&mut self) -> impl Iterator<Item = &mut PodInfo> {
+        self.observed.members.iter_mut().filter_map(|member| member.pod_info.as_mut())
     }
 
     fn reports(&mut self) -> impl Iterator<Item = &mut MemberReport> {
@@ -93,10 +93,10 @@ impl Look {
     }
 
     /// The member was asked and does not answer.
-    fn silence(&mut self, ordinal: usize) {
+    fn time_out(&mut self, ordinal: usize) {
         let member = &mut self.observed.members[ordinal];
         member.report = None;
-        member.unheard = Some(Unheard::Silent("no answer within 1500 ms".to_owned()));
+        member.poll_error = Some(PollError::NoResponse("no answer within 1500 ms".to_owned()));
     }
 
     /// There is no such pod.
@@ -105,22 +105,22 @@ impl Look {
     }
 }
 
-fn refused_by_quota() -> Error {
+fn quota_error() -> Error {
     let status = serde_json::json!({"status": "Failure", "code": 403, "reason": "Forbidden",
         "message": "services \"prod\" is forbidden: exceeded quota: q"});
     let status: kube::core::Status = serde_json::from_value(status).unwrap();
     Error::kubernetes("apply Service storage/prod")(kube::Error::Api(Box::new(status)))
 }
 
-fn change(cause: Cause, act: Act) -> Option<Step> {
-    Some(Step::Change(Change { cause, act }))
+fn change(cause: ChangeCause, action: Action) -> Option<Step> {
+    Some(Step::Change(MemberChange { cause, action }))
 }
 
 #[test]
-fn a_healthy_cluster_is_ready() {
-    let look = healthy();
-    look.tells("True QuorumAvailable, False Converged, False Healthy, True Ready");
-    let status = look.status();
+fn healthy_cluster_is_ready() {
+    let case = healthy();
+    case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
+    let status = case.status();
     let shard = &status.shards[0];
     assert_eq!((shard.primary.as_deref(), shard.term), (Some("prod-s0-0"), Some(4)));
     assert_eq!(
@@ -133,197 +133,197 @@ fn a_healthy_cluster_is_ready() {
 }
 
 #[test]
-fn one_lost_member_degrades_and_two_end_the_quorum() {
-    let mut look = healthy();
-    look.lose(2);
-    look.tells("True QuorumAvailable, False Converged, True MemberMissing, False MemberMissing");
-    look.observed.members[1].seen.as_mut().unwrap().ready = false;
-    look.tells("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
-    for report in look.reports() {
+fn one_lost_member_degrades_and_two_lose_the_quorum() {
+    let mut case = healthy();
+    case.lose(2);
+    case.assert_is("True QuorumAvailable, False Converged, True MemberMissing, False MemberMissing");
+    case.observed.members[1].pod_info.as_mut().unwrap().ready = false;
+    case.assert_is("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
+    for report in case.reports() {
         (report.role, report.leader) = (Some(Role::Follower), None);
     }
-    assert_eq!(look.status().shards[0].primary, None);
-    assert_eq!(look.told()[0], "False QuorumLost");
+    assert_eq!(case.status().shards[0].primary, None);
+    assert_eq!(case.conditions()[0], "False QuorumLost");
 }
 
 #[test]
-fn a_quorum_that_stays_lost_stalls() {
-    let mut look = healthy();
-    look.lose(1);
-    look.lose(2);
-    look.observed.status = look.status();
-    assert!(find(&look.observed.status.conditions, ConditionType::RECONCILING).is_some());
-    let later = compose(&look.observed, &look.outcome, true, &Time(now().0 + Duration::from_secs(600)));
+fn lasting_quorum_loss_sets_stalled() {
+    let mut case = healthy();
+    case.lose(1);
+    case.lose(2);
+    case.observed.status = case.status();
+    assert!(find(&case.observed.status.conditions, ConditionType::RECONCILING).is_some());
+    let later = compose(&case.observed, &case.outcome, true, &Time(now().0 + Duration::from_secs(600)));
     let stalled = find(&later.conditions, ConditionType::STALLED).unwrap();
     assert_eq!(stalled.reason, "QuorumLost");
     assert!(stalled.message.contains("prod-s0-1, prod-s0-2 are missing") && stalled.message.contains("spec.rebuild"));
 }
 
 #[test]
-fn damaged_data_and_a_wrong_clock_are_named() {
-    let mut look = healthy();
-    look.outcome.skewed = vec!["prod-s0-1".to_owned()];
-    look.tells("True QuorumAvailable, False Converged, True ClockSkew, False ClockSkew");
-    let damaged = look.report(2);
+fn quarantine_and_clock_skew_are_reported() {
+    let mut case = healthy();
+    case.outcome.skewed = vec!["prod-s0-1".to_owned()];
+    case.assert_is("True QuorumAvailable, False Converged, True ClockSkew, False ClockSkew");
+    let damaged = case.report(2);
     (damaged.state, damaged.role, damaged.ready) = (MemberState::Quarantined, None, false);
-    look.tells("True QuorumAvailable, False Converged, True Quarantined, False Quarantined");
-    assert!(look.message(ConditionType::READY).starts_with("the data of prod-s0-2 is damaged"));
+    case.assert_is("True QuorumAvailable, False Converged, True Quarantined, False Quarantined");
+    assert!(case.message(ConditionType::READY).starts_with("the data of prod-s0-2 is damaged"));
 }
 
 #[test]
-fn a_group_that_is_not_formed_is_not_available() {
-    let mut look = healthy();
-    look.observed.status.shards.clear();
-    look.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
-    look.tells("False NotFormed, True Forming, False Healthy, False Forming");
-    assert_eq!(look.message(ConditionType::PROGRESSING), "waiting to hear from prod-s0-1");
-    look.outcome.step = Some(Step::MarkFormed);
-    look.tells("True QuorumAvailable, False Converged, False Healthy, True Ready");
+fn unformed_group_is_not_available() {
+    let mut case = healthy();
+    case.observed.status.shards.clear();
+    case.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
+    case.assert_is("False NotFormed, True Forming, False Healthy, False Forming");
+    assert_eq!(case.message(ConditionType::PROGRESSING), "waiting to hear from prod-s0-1");
+    case.outcome.step = Some(Step::MarkFormed);
+    case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
 }
 
 #[test]
-fn a_new_group_has_lost_nothing_before_its_first_probes() {
-    let mut look = healthy();
-    look.observed.status.shards.clear();
-    look.observed.status = look.status();
-    look.pods().for_each(|pod| pod.ready = false);
-    (look.outcome.step, look.outcome.is_just_formed) = (Some(Step::MarkFormed), true);
-    look.tells("False NotFormed, True Forming, False Healthy, False Forming");
-    look.outcome.is_just_formed = false;
-    assert_eq!(look.told()[0], "False QuorumLost");
+fn new_group_is_forming_until_its_first_probes() {
+    let mut case = healthy();
+    case.observed.status.shards.clear();
+    case.observed.status = case.status();
+    case.pods().for_each(|pod| pod.ready = false);
+    (case.outcome.step, case.outcome.is_just_formed) = (Some(Step::MarkFormed), true);
+    case.assert_is("False NotFormed, True Forming, False Healthy, False Forming");
+    case.outcome.is_just_formed = false;
+    assert_eq!(case.conditions()[0], "False QuorumLost");
 }
 
 #[test]
-fn settings_under_way_are_progress_and_not_ready() {
-    let mut look = healthy();
-    look.outcome.settings = Some(Error::Waits("not on prod-s0-2 yet".to_owned()));
-    look.tells("True QuorumAvailable, True RollingOut, False Healthy, False RollingOut");
+fn pending_settings_are_progressing_and_not_ready() {
+    let mut case = healthy();
+    case.outcome.settings_error = Some(Error::Pending("not on prod-s0-2 yet".to_owned()));
+    case.assert_is("True QuorumAvailable, True RollingOut, False Healthy, False RollingOut");
 }
 
 /// The member that restarts is not missed; another one that goes meanwhile is.
 #[test]
-fn a_rolling_restart_is_progress_and_no_loss() {
-    let mut look = healthy();
-    look.outcome.step = Some(Step::Restart(Restart {
-        act: restart::Act::Wait("prod-s0-2 restarts".to_owned()),
-        others: vec!["prod-s0-0".to_owned()],
+fn rolling_restart_is_progressing_and_not_degraded() {
+    let mut case = healthy();
+    case.outcome.step = Some(Step::Restart(Restart {
+        action: restart::Action::Wait("prod-s0-2 restarts".to_owned()),
+        remaining: vec!["prod-s0-0".to_owned()],
     }));
-    look.observed.restarting = Some("prod-s0-2".to_owned());
-    look.observed.members[2] = Member::empty("prod-s0-2".to_owned());
-    look.tells("True QuorumAvailable, True RollingOut, False Healthy, False RollingOut");
-    assert_eq!(look.rolling_out(), "prod-s0-2 restarts; still to be restarted: prod-s0-0");
-    look.observed.restarting = None;
-    assert_eq!(look.told()[2], "True MemberMissing");
+    case.observed.restarting = Some("prod-s0-2".to_owned());
+    case.observed.members[2] = Member::empty("prod-s0-2".to_owned());
+    case.assert_is("True QuorumAvailable, True RollingOut, False Healthy, False RollingOut");
+    assert_eq!(case.rolling_out(), "prod-s0-2 restarts; still to be restarted: prod-s0-0");
+    case.observed.restarting = None;
+    assert_eq!(case.conditions()[2], "True MemberMissing");
 }
 
 #[test]
-fn the_image_that_came_up_is_recorded() {
-    let mut look = healthy();
-    let image = |look: &Look| look.status().shards[0].image.clone();
-    assert_eq!(image(&look), None);
-    look.pods().for_each(|pod| pod.image = Some("example.org/kvnode:1".to_owned()));
-    assert_eq!(image(&look).as_deref(), Some("example.org/kvnode:1"));
-    look.observed.status = look.status();
-    for pod in look.pods() {
+fn image_of_ready_pods_is_recorded() {
+    let mut case = healthy();
+    let image = |case: &Case| case.status().shards[0].image.clone();
+    assert_eq!(image(&case), None);
+    case.pods().for_each(|pod| pod.image = Some("example.org/kvnode:1".to_owned()));
+    assert_eq!(image(&case).as_deref(), Some("example.org/kvnode:1"));
+    case.observed.status = case.status();
+    for pod in case.pods() {
         (pod.ready, pod.image) = (false, Some("example.org/kvnode:nope".to_owned()));
     }
-    assert_eq!(image(&look).as_deref(), Some("example.org/kvnode:1"));
+    assert_eq!(image(&case).as_deref(), Some("example.org/kvnode:1"));
 }
 
 /// The leader's words are told where people look, for a refusal that time does not alter.
 #[test]
-fn a_change_that_the_leader_refuses_is_told_with_its_words() {
-    let mut look = healthy();
+fn rejected_change_reports_the_leaders_message() {
+    let mut case = healthy();
     let pod = "prod-s0-1".to_owned();
-    look.outcome.step = change(Cause::Scaling, Act::Remove { pod, id: 12 });
-    look.outcome.trouble = Some(Error::Halted {
+    case.outcome.step = change(ChangeCause::Scaling, Action::Remove { pod, id: 12 });
+    case.outcome.error = Some(Error::Halted {
         reason: Reason::CHANGE_REFUSED,
         message: "taking prod-s0-1 out of the group: it is the only voter".to_owned(),
     });
-    look.tells("True QuorumAvailable, True Scaling, True ChangeRefused, False ChangeRefused");
+    case.assert_is("True QuorumAvailable, True Scaling, True ChangeRefused, False ChangeRefused");
     for type_ in [ConditionType::PROGRESSING, ConditionType::DEGRADED] {
-        assert!(look.message(type_).contains("it is the only voter"), "{type_}");
+        assert!(case.message(type_).contains("it is the only voter"), "{type_}");
     }
 }
 
 #[test]
-fn a_member_that_comes_or_goes_is_not_missed_and_one_that_was_lost_is() {
-    let mut look = healthy();
+fn joining_member_is_not_missing_but_lost_voter_is() {
+    let mut case = healthy();
     // prod-s0-2 is on its way in: two vote, and both are ready.
-    look.reports().for_each(|report| report.members.truncate(2));
-    let newcomer = look.report(2);
-    (newcomer.role, newcomer.ready) = (Some(Role::Learner), false);
-    look.outcome.step = change(Cause::Scaling, Act::Wait("prod-s0-2 is a learner and catches up".to_owned()));
-    look.tells("True QuorumAvailable, True Scaling, False Healthy, False Scaling");
-    assert_eq!(look.message(ConditionType::PROGRESSING), "prod-s0-2 is a learner and catches up");
-    assert!(look.message(ConditionType::AVAILABLE).contains("2 of 2 members are ready"));
-    assert!(!look.status().shards[0].members[2].voter);
+    case.reports().for_each(|report| report.members.truncate(2));
+    let learner = case.report(2);
+    (learner.role, learner.ready) = (Some(Role::Learner), false);
+    case.outcome.step = change(ChangeCause::Scaling, Action::Wait("prod-s0-2 is a learner and catches up".to_owned()));
+    case.assert_is("True QuorumAvailable, True Scaling, False Healthy, False Scaling");
+    assert_eq!(case.message(ConditionType::PROGRESSING), "prod-s0-2 is a learner and catches up");
+    assert!(case.message(ConditionType::AVAILABLE).contains("2 of 2 members are ready"));
+    assert!(!case.status().shards[0].members[2].voter);
 
     // prod-s0-2 voted and is another member now.
-    let mut look = healthy();
-    let other = look.report(2);
+    let mut case = healthy();
+    let other = case.report(2);
     (other.id, other.role, other.ready) = (9, None, false);
-    look.outcome.step = change(Cause::Replacing, Act::Wait("prod-s0-2 catches up".to_owned()));
-    look.tells("True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing");
-    assert!(look.message(ConditionType::AVAILABLE).contains("2 of 3 members are ready"));
+    case.outcome.step = change(ChangeCause::Replacing, Action::Wait("prod-s0-2 catches up".to_owned()));
+    case.assert_is("True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing");
+    assert!(case.message(ConditionType::AVAILABLE).contains("2 of 3 members are ready"));
 }
 
 #[test]
-fn who_voted_is_not_forgotten_while_no_member_leads() {
-    let mut look = well();
-    for (id, report) in (50..).zip(look.reports()) {
+fn voter_ids_are_kept_without_a_leader() {
+    let mut case = recorded();
+    for (id, report) in (50..).zip(case.reports()) {
         (report.id, report.state, report.role) = (id, MemberState::Blank, None);
         report.members.clear();
     }
     for _ in 0..2 {
-        look.observed.status = look.status();
-        let members = look.observed.status.shards[0].members.iter();
+        case.observed.status = case.status();
+        let members = case.observed.status.shards[0].members.iter();
         let ids: Vec<&str> = members.map(|member| member.id.as_deref().unwrap()).collect();
         assert_eq!(ids, ["1", "2", "3"]);
     }
 }
 
 #[test]
-fn a_pause_is_told_and_hides_no_spec_that_is_not_carried_out() {
+fn paused_cluster_with_deferred_work_is_not_ready() {
     let paused = || {
-        let mut look = healthy();
-        Arc::make_mut(&mut look.observed.cluster).spec.maintenance.paused = true;
-        look
+        let mut case = healthy();
+        Arc::make_mut(&mut case.observed.cluster).spec.maintenance.paused = true;
+        case
     };
     let behind = "True QuorumAvailable, False Paused, False Healthy, False Paused";
-    paused().tells("True QuorumAvailable, False Paused, False Healthy, True Ready");
+    paused().assert_is("True QuorumAvailable, False Paused, False Healthy, True Ready");
 
-    let mut look = paused();
-    look.outcome.step = Some(Step::Restart(Restart {
-        act: restart::Act::Evict("prod-s0-1".to_owned()),
-        others: Vec::new(),
+    let mut case = paused();
+    case.outcome.step = Some(Step::Restart(Restart {
+        action: restart::Action::Evict("prod-s0-1".to_owned()),
+        remaining: Vec::new(),
     }));
-    look.tells(behind);
+    case.assert_is(behind);
 
-    let mut look = paused();
-    look.outcome.differs = vec!["Service prod".to_owned()];
-    look.tells(behind);
-    let ready = look.message(ConditionType::READY);
+    let mut case = paused();
+    case.outcome.drifted = vec!["Service prod".to_owned()];
+    case.assert_is(behind);
+    let ready = case.message(ConditionType::READY);
     assert!(ready.ends_with("; these wait until the pause ends: Service prod"), "{ready}");
 
-    let mut look = paused();
-    look.outcome.settings = Some(Error::Waits("the members have the settings of an earlier spec".to_owned()));
-    look.tells(behind);
+    let mut case = paused();
+    case.outcome.settings_error = Some(Error::Pending("the members have the settings of an earlier spec".to_owned()));
+    case.assert_is(behind);
 
-    let mut look = paused();
-    look.outcome.step = change(Cause::Scaling, Act::Wait("waiting to hear that prod-s0-3 is blank".to_owned()));
-    look.tells(behind);
+    let mut case = paused();
+    case.outcome.step = change(ChangeCause::Scaling, Action::Wait("waiting to hear that prod-s0-3 is blank".to_owned()));
+    case.assert_is(behind);
 }
 
 #[test]
-fn what_is_not_applied_is_told_whatever_the_trouble_and_what_a_person_must_mend_at_once() {
-    let mut look = healthy();
+fn any_error_clears_ready_and_permanent_errors_degrade_immediately() {
+    let mut case = healthy();
     let text = || "x".to_owned();
     let member = || {
         let problem = kvfleet_api::Problem::new(kvfleet_api::Code::Conflict, "x", "t");
         Error::member("form the group")(kvfleet_client::admin::Error::Refused(Box::new(problem)))
     };
-    for (trouble, expected) in [
+    for (error, expected) in [
         (
             Error::NotOwned {
                 kind: text(),
@@ -353,7 +353,7 @@ fn what_is_not_applied_is_told_whatever_the_trouble_and_what_a_person_must_mend_
             },
             "True InvalidSpec",
         ),
-        (Error::Waits(text()), "False Healthy"),
+        (Error::Pending(text()), "False Healthy"),
         (
             Error::BeingCollected {
                 kind: text(),
@@ -362,172 +362,172 @@ fn what_is_not_applied_is_told_whatever_the_trouble_and_what_a_person_must_mend_
             },
             "False Healthy",
         ),
-        (refused_by_quota(), "False Healthy"),
+        (quota_error(), "False Healthy"),
         (member(), "False Healthy"),
     ] {
-        look.outcome.trouble = Some(trouble);
-        let told = look.told();
-        assert_eq!((told[2].as_str(), told[1].as_str()), (expected, "True Applying"));
-        assert!(told[3].starts_with("False"), "{expected}: {}", told[3]);
+        case.outcome.error = Some(error);
+        let actual = case.conditions();
+        assert_eq!((actual[2].as_str(), actual[1].as_str()), (expected, "True Applying"));
+        assert!(actual[3].starts_with("False"), "{expected}: {}", actual[3]);
     }
     // Not even for a moment where the generation is new: nothing of it has been applied.
-    look.observed = well().observed;
-    Arc::make_mut(&mut look.observed.cluster).metadata.generation = Some(2);
-    look.outcome.trouble = Some(refused_by_quota());
-    assert_eq!(look.told()[3], "False Applying");
-    let ready = look.message(ConditionType::READY);
+    case.observed = recorded().observed;
+    Arc::make_mut(&mut case.observed.cluster).metadata.generation = Some(2);
+    case.outcome.error = Some(quota_error());
+    assert_eq!(case.conditions()[3], "False Applying");
+    let ready = case.message(ConditionType::READY);
     assert!(
         ready.contains("apply Service storage/prod") && ready.contains("exceeded quota"),
         "{ready}"
     );
-    assert_ne!(look.message(ConditionType::DEGRADED), "nothing is wrong");
+    assert_ne!(case.message(ConditionType::DEGRADED), "nothing is wrong");
 }
 
 #[test]
-fn the_same_trouble_for_half_a_minute_degrades_and_a_step_that_takes_its_time_does_not() {
-    let mut look = well();
-    look.outcome.troubled_for = Duration::from_secs(30);
-    for (trouble, expected) in [
-        (refused_by_quota(), "True ApplyFailed"),
-        (Error::Waits("a learner catches up".to_owned()), "False Healthy"),
+fn error_degrades_after_30_s_but_pending_step_does_not() {
+    let mut case = recorded();
+    case.outcome.failing_for = Duration::from_secs(30);
+    for (error, expected) in [
+        (quota_error(), "True ApplyFailed"),
+        (Error::Pending("a learner catches up".to_owned()), "False Healthy"),
     ] {
-        look.outcome.trouble = Some(trouble);
-        assert_eq!(look.told()[2], expected);
+        case.outcome.error = Some(error);
+        assert_eq!(case.conditions()[2], expected);
     }
-    look.outcome.trouble = None;
-    look.outcome.settings = Some(refused_by_quota());
-    assert_eq!(look.told()[2], "True ApplyFailed");
+    case.outcome.error = None;
+    case.outcome.settings_error = Some(quota_error());
+    assert_eq!(case.conditions()[2], "True ApplyFailed");
 }
 
 #[test]
-fn one_refused_request_is_no_news_where_all_of_this_generation_was_applied() {
-    let mut look = well();
-    look.outcome.trouble = Some(refused_by_quota());
-    look.outcome.troubled_for = Duration::from_secs(1);
-    assert_eq!(look.told()[3], "True Ready");
-    look.outcome.troubled_for = GRACE;
-    assert_eq!(look.told()[3], "False Applying");
+fn transient_error_is_ignored_once_converged() {
+    let mut case = recorded();
+    case.outcome.error = Some(quota_error());
+    case.outcome.failing_for = Duration::from_secs(1);
+    assert_eq!(case.conditions()[3], "True Ready");
+    case.outcome.failing_for = STATUS_GRACE_PERIOD;
+    assert_eq!(case.conditions()[3], "False Applying");
     // Nor is a settings call that the leader did not answer.
-    look.outcome.settings = look.outcome.trouble.take();
-    look.outcome.troubled_for = Duration::from_secs(1);
-    assert_eq!(look.told()[3], "True Ready");
+    case.outcome.settings_error = case.outcome.error.take();
+    case.outcome.failing_for = Duration::from_secs(1);
+    assert_eq!(case.conditions()[3], "True Ready");
 }
 
 #[test]
-fn one_late_answer_is_no_loss_the_leaders_or_anothers() {
+fn one_late_response_does_not_change_the_status() {
     for late in [0, 2] {
-        let mut look = well();
-        look.silence(late);
-        look.observed.members[late].lately = true;
-        assert_eq!(look.status(), look.observed.status, "{late}");
-        assert_eq!(primary(&look.observed).unwrap().0.pod, "prod-s0-0", "the others name it");
+        let mut case = recorded();
+        case.time_out(late);
+        case.observed.members[late].responded_recently = true;
+        assert_eq!(case.status(), case.observed.status, "{late}");
+        assert_eq!(primary(&case.observed).unwrap().0.pod, "prod-s0-0", "the others name it");
         // It has been silent for longer, and its pod says the same.
-        let member = &mut look.observed.members[late];
-        (member.lately, member.seen.as_mut().unwrap().ready) = (false, false);
-        assert_eq!(look.told()[2], "True MemberMissing", "{late}");
+        let member = &mut case.observed.members[late];
+        (member.responded_recently, member.pod_info.as_mut().unwrap().ready) = (false, false);
+        assert_eq!(case.conditions()[2], "True MemberMissing", "{late}");
     }
 }
 
 #[test]
-fn an_election_ends_no_availability_for_some_seconds() {
-    let mut look = well();
-    for report in look.reports() {
+fn election_keeps_available_for_the_grace_period() {
+    let mut case = recorded();
+    for report in case.reports() {
         (report.role, report.leader, report.ready) = (Some(Role::Follower), None, false);
     }
-    look.outcome.unavailable_for = Duration::from_secs(1);
+    case.outcome.unavailable_for = Duration::from_secs(1);
     // Two looks: the second one sees what the first one wrote.
     for _ in 0..2 {
-        look.tells("True QuorumAvailable, False Converged, False Healthy, True Ready");
-        look.observed.status = look.status();
-        assert_eq!(look.observed.status.shards[0].primary.as_deref(), Some("prod-s0-0"));
+        case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
+        case.observed.status = case.status();
+        assert_eq!(case.observed.status.shards[0].primary.as_deref(), Some("prod-s0-0"));
     }
-    look.outcome.unavailable_for = GRACE;
-    look.tells("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
-    assert_eq!(look.status().shards[0].primary, None);
+    case.outcome.unavailable_for = STATUS_GRACE_PERIOD;
+    case.assert_is("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
+    assert_eq!(case.status().shards[0].primary, None);
 
     // Who is not there, and who has lost its data, is missing at once, election or not.
-    look.outcome.unavailable_for = Duration::from_secs(1);
-    look.report(1).state = MemberState::Blank;
-    look.lose(2);
-    assert_eq!(look.told()[2], "True MemberMissing");
-    let missing = look.message(ConditionType::DEGRADED);
+    case.outcome.unavailable_for = Duration::from_secs(1);
+    case.report(1).state = MemberState::Blank;
+    case.lose(2);
+    assert_eq!(case.conditions()[2], "True MemberMissing");
+    let missing = case.message(ConditionType::DEGRADED);
     assert!(missing.starts_with("prod-s0-1, prod-s0-2 are"), "{missing}");
     // And who was missing before is not forgotten for an election.
-    look.observed.status = look.status();
-    look.observed.members[2] = look.observed.members[0].clone();
-    assert_eq!(look.told()[2], "True MemberMissing");
+    case.observed.status = case.status();
+    case.observed.members[2] = case.observed.members[0].clone();
+    assert_eq!(case.conditions()[2], "True MemberMissing");
 }
 
 #[test]
-fn what_could_not_be_asked_is_unknown_and_nothing_that_was_known_is_taken_back() {
-    let mut look = well();
-    for member in &mut look.observed.members {
+fn unreachable_members_are_unknown_and_keep_their_status() {
+    let mut case = recorded();
+    for member in &mut case.observed.members {
         member.report = None;
-        member.unheard = Some(Unheard::NotAsked("cannot read Secret storage/prod-operator-tls".to_owned()));
+        member.poll_error = Some(PollError::NotPolled("cannot read Secret storage/prod-operator-tls".to_owned()));
     }
     let unknown = "Unknown MembersUnreachable";
     let all_unknown = format!("{unknown}, False Converged, {unknown}, {unknown}");
-    look.tells(&all_unknown);
-    let before = &look.observed.status.shards;
-    assert_eq!(look.status().shards, *before, "primary and members are what they were");
-    assert!(look.message(ConditionType::AVAILABLE).contains("at the Secret prod-operator-tls"));
+    case.assert_is(&all_unknown);
+    let before = &case.observed.status.shards;
+    assert_eq!(case.status().shards, *before, "primary and members are what they were");
+    assert!(case.message(ConditionType::AVAILABLE).contains("at the Secret prod-operator-tls"));
     // Of a new generation it is not known how far it is.
-    Arc::make_mut(&mut look.observed.cluster).metadata.generation = Some(2);
-    assert_eq!(look.told()[1], unknown);
+    Arc::make_mut(&mut case.observed.cluster).metadata.generation = Some(2);
+    assert_eq!(case.conditions()[1], unknown);
 
     // Asked without an answer, as behind a NetworkPolicy: Kubernetes calls them ready, which they are only with a quorum.
-    let mut look = well();
-    (0..3).for_each(|ordinal| look.silence(ordinal));
-    look.tells(&all_unknown);
-    look.pods().for_each(|pod| pod.ready = false);
-    assert_eq!(look.told()[0], "False QuorumLost");
+    let mut case = recorded();
+    (0..3).for_each(|ordinal| case.time_out(ordinal));
+    case.assert_is(&all_unknown);
+    case.pods().for_each(|pod| pod.ready = false);
+    assert_eq!(case.conditions()[0], "False QuorumLost");
     // Without pods there is no quorum, whichever member can be asked.
-    look.observed.members.iter_mut().for_each(|member| member.seen = None);
-    assert_eq!(look.told()[0], "False QuorumLost");
+    case.observed.members.iter_mut().for_each(|member| member.pod_info = None);
+    assert_eq!(case.conditions()[0], "False QuorumLost");
 }
 
 #[test]
-fn one_member_out_of_reach_is_not_called_missing() {
-    let mut look = well();
-    look.silence(1);
-    look.tells("True QuorumAvailable, False Converged, True MembersUnreachable, False MembersUnreachable");
+fn unreachable_member_is_not_reported_as_missing() {
+    let mut case = recorded();
+    case.time_out(1);
+    case.assert_is("True QuorumAvailable, False Converged, True MembersUnreachable, False MembersUnreachable");
 }
 
 #[test]
-fn without_a_leader_nothing_is_called_converged_that_was_not() {
-    let mut look = healthy();
-    for report in look.reports() {
+fn shard_does_not_become_converged_without_a_leader() {
+    let mut case = healthy();
+    for report in case.reports() {
         (report.role, report.leader, report.ready) = (Some(Role::Follower), None, false);
     }
-    assert_eq!(look.told()[1], "True Applying");
+    assert_eq!(case.conditions()[1], "True Applying");
 }
 
 #[test]
-fn what_keeps_pods_from_running_is_said_in_words() {
-    let mut look = healthy();
-    look.observed.status.shards.clear();
-    look.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
-    let obstacle = |pod: &str| Obstacle {
+fn pod_blockers_are_reported() {
+    let mut case = healthy();
+    case.observed.status.shards.clear();
+    case.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
+    let blocker = |pod: &str| PodBlocker {
         pod: pod.to_owned(),
-        why: "no such image".to_owned(),
+        cause: "no such image".to_owned(),
     };
-    look.outcome.obstacles = vec![obstacle("prod-s0-0"), obstacle("prod-s0-1")];
-    assert_eq!(look.told()[2], "True PodBlocked");
-    assert_eq!(look.message(ConditionType::DEGRADED), "prod-s0-0, prod-s0-1: no such image");
+    case.outcome.blockers = vec![blocker("prod-s0-0"), blocker("prod-s0-1")];
+    assert_eq!(case.conditions()[2], "True PodBlocked");
+    assert_eq!(case.message(ConditionType::DEGRADED), "prod-s0-0, prod-s0-1: no such image");
     // Of a group that runs, the member is missing and this is why.
-    look.observed = healthy().observed;
-    look.lose(1);
-    look.outcome.step = Some(Step::Converged);
-    assert_eq!(look.told()[2], "True MemberMissing");
-    assert!(look.message(ConditionType::DEGRADED).contains("no such image"));
+    case.observed = healthy().observed;
+    case.lose(1);
+    case.outcome.step = Some(Step::Converged);
+    assert_eq!(case.conditions()[2], "True MemberMissing");
+    assert!(case.message(ConditionType::DEGRADED).contains("no such image"));
 }
 
 #[test]
-fn a_figure_of_use_stands_still_until_it_is_due() {
-    let mut look = well();
-    look.report(0).storage_used = 500 << 20;
+fn usage_is_updated_only_when_due() {
+    let mut case = recorded();
+    case.report(0).storage_used = 500 << 20;
     let used = |due| {
-        let status = compose(&look.observed, &look.outcome, due, &now());
+        let status = compose(&case.observed, &case.outcome, due, &now());
         status.shards[0].members[0].storage_used.as_ref().unwrap().as_str().to_owned()
     };
     assert_eq!(used(false), "20Mi");
@@ -536,59 +536,59 @@ fn a_figure_of_use_stands_still_until_it_is_due() {
 
 /// Segments and files of the engine come and go with nothing written.
 #[test]
-fn a_volume_is_told_again_when_a_person_would_want_to_know() {
-    let mut look = healthy();
-    let mut told = |percent: u64| {
+fn usage_is_updated_only_on_significant_change() {
+    let mut case = healthy();
+    let mut report_usage = |percent: u64| {
         // 1% more than half of the step that it is rounded down to.
-        look.report(0).storage_used = (1 << 30) / 1000 * (percent * 10 + 5);
-        look.observed.status = look.status();
-        let member = &look.observed.status.shards[0].members[0];
+        case.report(0).storage_used = (1 << 30) / 1000 * (percent * 10 + 5);
+        case.observed.status = case.status();
+        let member = &case.observed.status.shards[0].members[0];
         let used = member.storage_used.as_ref().unwrap().bytes().unwrap();
         used.div_ceil((1 << 30) / 100)
     };
-    let seen: Vec<u64> = [10, 12, 14, 11, 8, 15, 79, 81, 82, 81, 80, 60].into_iter().map(&mut told).collect();
-    assert_eq!(seen, [10, 10, 10, 10, 10, 15, 79, 81, 82, 82, 80, 60]);
+    let reported: Vec<u64> = [10, 12, 14, 11, 8, 15, 79, 81, 82, 81, 80, 60].into_iter().map(&mut report_usage).collect();
+    assert_eq!(reported, [10, 10, 10, 10, 10, 15, 79, 81, 82, 82, 80, 60]);
 }
 
 #[test]
-fn a_blank_member_has_no_figure_of_use() {
-    let mut look = healthy();
-    look.report(0).state = MemberState::Blank;
-    let members = &look.status().shards[0].members;
+fn blank_member_reports_no_usage() {
+    let mut case = healthy();
+    case.report(0).state = MemberState::Blank;
+    let members = &case.status().shards[0].members;
     assert_eq!(members[0].storage_used, None);
     assert!(members[1].storage_used.is_some());
 }
 
 /// A level that rises while a group forms is told once, when it has risen.
 #[test]
-fn a_level_is_told_when_it_has_risen_or_is_held() {
-    let mut look = healthy();
-    let mut told = |levels: [(Option<u32>, u32); 3], held_by: &[&str]| {
-        for (report, (level, highest)) in look.reports().zip(levels) {
+fn level_is_reported_once_raised_or_held() {
+    let mut case = healthy();
+    let mut update = |levels: [(Option<u32>, u32); 3], held_by: &[&str]| {
+        for (report, (level, highest)) in case.reports().zip(levels) {
             (report.level, report.supported_levels.highest) = (level, highest);
             report.level_held_by = held_by.iter().map(|by| (*by).to_owned()).collect();
         }
-        look.observed.status = look.status();
-        let shard = &look.observed.status.shards[0];
-        (shard.level, shard.supported_level, is_raising(&look.observed))
+        case.observed.status = case.status();
+        let shard = &case.observed.status.shards[0];
+        (shard.level, shard.supported_level, is_level_raise_pending(&case.observed))
     };
     let all = |level| [(Some(level), 2), (Some(level), 2), (Some(level), 2)];
-    assert_eq!(told(all(1), &[]), (None, None, true), "it is about to rise");
-    assert_eq!(told(all(2), &[]), (Some(2), None, false));
+    assert_eq!(update(all(1), &[]), (None, None, true), "it is about to rise");
+    assert_eq!(update(all(2), &[]), (Some(2), None, false));
     let newer = [(Some(2), 3), (Some(2), 3), (Some(2), 3)];
-    assert_eq!(told(newer, &["the settings hold it"]), (Some(2), Some(3), false));
-    assert_eq!(told(newer, &[]), (Some(2), Some(3), true), "another leader has not looked yet");
+    assert_eq!(update(newer, &["the settings hold it"]), (Some(2), Some(3), false));
+    assert_eq!(update(newer, &[]), (Some(2), Some(3), true), "another leader has not looked yet");
     let mixed = [(Some(2), 3), (Some(2), 2), (Some(2), 3)];
-    assert_eq!(told(mixed, &["prod-s0-1 knows up to level 2"]), (Some(2), Some(2), false));
-    let risen = [(Some(3), 3), (Some(3), 3), (Some(2), 3)];
-    assert_eq!(told(risen, &[]), (Some(3), None, false));
+    assert_eq!(update(mixed, &["prod-s0-1 knows up to level 2"]), (Some(2), Some(2), false));
+    let raised = [(Some(3), 3), (Some(3), 3), (Some(2), 3)];
+    assert_eq!(update(raised, &[]), (Some(3), None, false));
 }
 
 #[test]
-fn of_two_that_claim_to_lead_the_newer_term_does() {
-    let mut look = healthy();
-    look.report(0).term = 3;
-    look.report(1).role = Some(Role::Primary);
-    let (leader, term) = primary(&look.observed).unwrap();
+fn leader_with_the_higher_term_is_the_primary() {
+    let mut case = healthy();
+    case.report(0).term = 3;
+    case.report(1).role = Some(Role::Primary);
+    let (leader, term) = primary(&case.observed).unwrap();
     assert_eq!((leader.pod.as_str(), term), ("prod-s0-1", 4));
 }

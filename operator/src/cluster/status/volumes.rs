@@ -1,20 +1,20 @@
 //! What is wrong with the volumes, for the condition Degraded. No message holds a figure that moves with traffic.
 
-use kvfleet_api::admin::{DiskRoom, MIN_FILE_SYSTEM_BYTES};
+use kvfleet_api::admin::{DiskStats, MIN_FILE_SYSTEM_BYTES};
 use kvfleet_crds::conditions::{ConditionType, Reason, find};
 
 use crate::cluster::observe::{Member, Observed, volumes::Volumes};
 use crate::cluster::plan::volumes::growth;
 
 /// A volume is nearly full with less room than this, in percent of its size.
-const LOW: u64 = 10;
+const LOW_PERCENT: u64 = 10;
 /// And stays so up to this, because the log and compactions make the room swing.
-const RECOVERED: u64 = 15;
+const RECOVERED_PERCENT: u64 = 15;
 
 /// The gravest finding.
-pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
+pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     let volumes = Volumes::of(observed);
-    let lost = volumes.wanted.iter();
+    let lost = volumes.desired.iter();
     let lost: Vec<String> = lost
         .filter_map(|volume| Some(format!("the volume claim {} {}", volume.claim, volume.loss.as_ref()?)))
         .collect();
@@ -24,13 +24,13 @@ pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
             format!("{}: Progressing says how the replacement goes", lost.join("; ")),
         ));
     }
-    if let Some(command) = volumes.surroundings.relabel.first() {
+    if let Some(command) = volumes.infra.relabel_commands.first() {
         let message = format!("a member's volume claim has lost its labels, so the operator cannot look after it: run `{command}`");
         return Some((Reason::FOREIGN_VOLUMES, message));
     }
-    let failure = growth::failure(&volumes).map(|why| {
+    let failure = growth::failure(&volumes).map(|cause| {
         format!(
-            "{why}. Remove that cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, with \
+            "{cause}. Remove that cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, with \
              3 or more replicas, delete one claim at a time: its member is replaced, on a volume of storage.size"
         )
     });
@@ -61,11 +61,11 @@ pub(super) fn trouble(observed: &Observed) -> Option<(Reason, String)> {
 }
 
 /// A member's file system, cut down to its volume where it is shared with others.
-pub(super) fn disk(volumes: &Volumes, member: &Member) -> Option<DiskRoom> {
+pub(super) fn disk(volumes: &Volumes, member: &Member) -> Option<DiskStats> {
     let disk = member.report.as_ref()?.disk?;
-    let volume = volumes.wanted.iter().find(|volume| volume.pod == member.pod);
+    let volume = volumes.desired.iter().find(|volume| volume.pod == member.pod);
     let size = disk.size.min(volume.and_then(|volume| volume.capacity).unwrap_or(volumes.size));
-    Some(DiskRoom {
+    Some(DiskStats {
         size,
         room: disk.room.min(size),
     })
@@ -86,10 +86,10 @@ fn too_small(observed: &Observed) -> Vec<&str> {
 }
 
 fn nearly_full<'a>(observed: &'a Observed, volumes: &Volumes) -> Vec<&'a str> {
-    let told = find(&observed.status.conditions, ConditionType::DEGRADED).filter(|told| told.reason == Reason::STORAGE_LOW.as_str());
+    let previous = find(&observed.status.conditions, ConditionType::DEGRADED).filter(|previous| previous.reason == Reason::STORAGE_LOW.as_str());
     let is_low = |member: &&Member| {
-        let was_low = told.is_some_and(|told| told.message.contains(&format!(" {}", member.pod)));
-        let percent = if was_low { RECOVERED } else { LOW };
+        let was_low = previous.is_some_and(|previous| previous.message.contains(&format!(" {}", member.pod)));
+        let percent = if was_low { RECOVERED_PERCENT } else { LOW_PERCENT };
         disk(volumes, member).map_or(was_low && member.report.is_none(), |disk| disk.room < disk.size / 100 * percent)
     };
     observed.members.iter().filter(is_low).map(|member| member.pod.as_str()).collect()
@@ -105,13 +105,13 @@ mod tests {
     use crate::cluster::fixtures::{observed, report};
 
     #[test]
-    fn a_volume_that_is_too_small_for_any_data_is_named_with_the_remedy() {
+    fn too_small_volume_is_reported_with_the_remedy() {
         let mut observed = observed("{storage: {size: 64Mi}}");
-        let mut message_at = |size: u64, room: u64| {
-            let mut told = report(1, Role::Follower);
-            told.disk = Some(DiskRoom { size, room });
-            observed.members[1].report = Some(told);
-            trouble(&observed).map(|(_, message)| message.replace(&observed.members[1].pod, "POD"))
+        let mut message_at = |size: u64, free: u64| {
+            let mut member_report = report(1, Role::Follower);
+            member_report.disk = Some(DiskStats { size, room: free });
+            observed.members[1].report = Some(member_report);
+            problem(&observed).map(|(_, message)| message.replace(&observed.members[1].pod, "POD"))
         };
         let message = message_at(55 << 20, 0).unwrap();
         assert!(message.starts_with("the volumes of POD are too small for any data"), "{message}");
@@ -121,24 +121,24 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_is_called_low_before_it_is_full_and_until_it_has_recovered() {
+    fn storage_low_has_hysteresis() {
         let mut observed = observed("{storage: {size: 100Gi}}");
         // The last is a directory of a large file system, which has more room than the volume's size.
-        for (size, room, is_low) in [
+        for (size, free, is_low) in [
             (100, 12, false),
             (100, 9, true),
             (100, 12, true),
             (100, 16, false),
             (9_000, 200, false),
         ] {
-            let mut told = report(1, Role::Follower);
-            told.disk = Some(DiskRoom {
+            let mut member_report = report(1, Role::Follower);
+            member_report.disk = Some(DiskStats {
                 size: size << 30,
-                room: room << 30,
+                room: free << 30,
             });
-            observed.members[1].report = Some(told);
-            let (reason, message) = trouble(&observed).unwrap_or((Reason::HEALTHY, String::new()));
-            assert_eq!(reason == Reason::STORAGE_LOW, is_low, "{room} of {size}");
+            observed.members[1].report = Some(member_report);
+            let (reason, message) = problem(&observed).unwrap_or((Reason::HEALTHY, String::new()));
+            assert_eq!(reason == Reason::STORAGE_LOW, is_low, "{free} of {size}");
             let degraded = vec![Observation::new(ConditionType::DEGRADED, is_low, reason, message)];
             observed.status.conditions = transition(&[], degraded, None, &Time(Timestamp::UNIX_EPOCH));
         }

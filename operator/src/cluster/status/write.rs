@@ -13,26 +13,26 @@ use crate::{cluster::shard::widen, error::Error, runtime::context::Context};
 
 /// A status, and which versions of the object it came between.
 #[derive(Clone)]
-pub struct Written {
+pub struct WrittenStatus {
     /// The version on whose sight it was written.
-    read: Option<String>,
+    read_version: Option<String>,
     /// The version that it made.
     version: Option<String>,
     status: KvClusterStatus,
 }
 
 /// The status as last written: the cache may not show it yet.
-pub fn current(cluster: &KvCluster, written: Option<&Written>) -> KvClusterStatus {
+pub fn current(cluster: &KvCluster, written: Option<&WrittenStatus>) -> KvClusterStatus {
     match written {
-        Some(written) if written.read == cluster.resource_version() => written.status.clone(),
+        Some(written) if written.read_version == cluster.resource_version() => written.status.clone(),
         _ => cluster.status.clone().unwrap_or_default(),
     }
 }
 
 /// The version that [`current`] speaks of: the cache may be older than our own last write.
-pub fn version(cluster: &KvCluster, written: Option<&Written>) -> Option<String> {
+pub fn version(cluster: &KvCluster, written: Option<&WrittenStatus>) -> Option<String> {
     match written {
-        Some(written) if written.read == cluster.resource_version() => written.version.clone(),
+        Some(written) if written.read_version == cluster.resource_version() => written.version.clone(),
         _ => cluster.resource_version(),
     }
 }
@@ -40,30 +40,30 @@ pub fn version(cluster: &KvCluster, written: Option<&Written>) -> Option<String>
 /// Writes the status of one shard, as [`narrow`](crate::cluster::shard::narrow) gave it. The other shards stay as they are.
 ///
 /// # Errors
-/// As [`write_whole`].
-pub async fn write(context: &Context, cluster: &KvCluster, written: &mut Option<Written>, status: KvClusterStatus) -> Result<(), Error> {
-    let whole = widen(current(cluster, written.as_ref()), status);
-    write_whole(context, cluster, written, whole).await
+/// As [`write_merged`].
+pub async fn write(context: &Context, cluster: &KvCluster, written: &mut Option<WrittenStatus>, status: KvClusterStatus) -> Result<(), Error> {
+    let merged = widen(current(cluster, written.as_ref()), status);
+    write_merged(context, cluster, written, merged).await
 }
 
 /// Writes a status, on the condition that the object is the one that was read.
 ///
 /// # Errors
 /// [`Error::Kubernetes`], a conflict when it is not.
-pub async fn write_whole(
+pub async fn write_merged(
     context: &Context,
     cluster: &KvCluster,
-    written: &mut Option<Written>,
+    written: &mut Option<WrittenStatus>,
     status: KvClusterStatus,
 ) -> Result<(), Error> {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
-    let read = cluster.resource_version();
-    let basis = version(cluster, written.as_ref());
+    let read_version = cluster.resource_version();
+    let expected_version = version(cluster, written.as_ref());
     let patch = json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "KvCluster",
-        "metadata": { "name": name, "resourceVersion": basis },
+        "metadata": { "name": name, "resourceVersion": expected_version },
         "status": status,
     });
     let api: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
@@ -71,8 +71,8 @@ pub async fn write_whole(
         .patch_status(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(patch))
         .await
         .map_err(Error::kubernetes(format!("write the status of KvCluster {namespace}/{name}")))?;
-    *written = Some(Written {
-        read,
+    *written = Some(WrittenStatus {
+        read_version,
         version: stored.resource_version(),
         status,
     });

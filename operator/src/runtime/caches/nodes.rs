@@ -11,20 +11,20 @@ use kube::{
 };
 
 use super::{
-    kept::{Kept, Watch, keep},
+    typed::{TypedCache, WatchTask, open_cache},
     scope::Scope,
 };
 use crate::runtime::watch;
 
-pub struct Cordoned(Option<Kept<PartialObjectMeta<Node>>>);
+pub struct CordonedNodes(Option<TypedCache<PartialObjectMeta<Node>>>);
 
-impl Cordoned {
-    pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<Watch>) -> Self {
+impl CordonedNodes {
+    pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<WatchTask>) -> Self {
         let config = watch::config().fields("spec.unschedulable=true");
-        Cordoned((*scope == Scope::All).then(|| keep(Api::all(client.clone()), config, trim, watches, |_, _| {})))
+        CordonedNodes((*scope == Scope::All).then(|| open_cache(Api::all(client.clone()), config, trim, watches, |_, _| {})))
     }
 
-    pub(super) fn has(&self, node: &str) -> bool {
+    pub(super) fn contains(&self, node: &str) -> bool {
         self.0
             .as_ref()
             .is_some_and(|nodes| nodes.store.get(&ObjectRef::new(node)).is_some())

@@ -1,8 +1,8 @@
 //! One kind of the objects that were made for KvClusters, kept as JSON (docs/adr/0032).
 //!
-//! In: a watch. Out: [`Packed`]: the objects, by name and by cluster; and word of each cluster that a change concerns. The types of
+//! In: a watch. Out: [`PackedCache`]: the objects, by name and by cluster; and word of each cluster that a change concerns. The types of
 //! Kubernetes have room for every field that could be set, so a trimmed pod is several times as large as its text. Absent: KvClusters and
-//! Tenants, which are read too often to be parsed each time ([`super::kept`]).
+//! Tenants, which are read too often to be parsed each time ([`super::typed`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use kvfleet_crds::names::LABEL_INSTANCE;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::SetOnce;
 
-use super::kept::Watch;
+use super::typed::WatchTask;
 use crate::runtime::{
     key::{Key, key},
     locked::Locked,
@@ -28,7 +28,7 @@ use crate::runtime::{
 };
 
 /// The objects of one kind and scope.
-pub struct Packed<K> {
+pub struct PackedCache<K> {
     table: Locked<Table>,
     listed: SetOnce<()>,
     kind: PhantomData<K>,
@@ -48,7 +48,7 @@ struct Entry {
     is_unlisted: bool,
 }
 
-impl<K> Packed<K>
+impl<K> PackedCache<K>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
@@ -57,24 +57,24 @@ where
         api: Api<K>,
         config: watcher::Config,
         trim: fn(&mut K),
-        watches: &mut Vec<Watch>,
-        tell: impl Fn(Key) + Send + 'static,
+        watches: &mut Vec<WatchTask>,
+        notify: impl Fn(Key) + Send + 'static,
     ) -> Arc<Self> {
-        let packed = Arc::new(Self::empty());
-        let written = packed.clone();
+        let cache = Arc::new(Self::empty());
+        let writer = cache.clone();
         let watch = watch::events(api, config).for_each(move |event| {
             match event {
-                Ok(event) => written.note(event.modify(trim)).into_iter().for_each(&tell),
-                Err(error) => watch::log_break::<K>(&error),
+                Ok(event) => writer.apply(event.modify(trim)).into_iter().for_each(&notify),
+                Err(error) => watch::log_error::<K>(&error),
             }
             future::ready(())
         });
         watches.push(watch.boxed());
-        packed
+        cache
     }
 
     /// Resolves when a complete list has come.
-    pub async fn filled(self: Arc<Self>) {
+    pub async fn wait_for_sync(self: Arc<Self>) {
         self.listed.wait().await;
     }
 
@@ -98,7 +98,7 @@ where
     }
 
     fn empty() -> Self {
-        Packed {
+        PackedCache {
             table: Locked::default(),
             listed: SetOnce::new(),
             kind: PhantomData,
@@ -106,7 +106,7 @@ where
     }
 
     /// Gives the clusters that it concerns. A list is worked in as it comes: a second copy would double the memory.
-    fn note(&self, event: Event<K>) -> BTreeSet<Key> {
+    fn apply(&self, event: Event<K>) -> BTreeSet<Key> {
         let mut table = self.table.lock();
         match event {
             Event::Init => {
@@ -140,7 +140,7 @@ impl Table {
             same.is_unlisted = false;
             return BTreeSet::new();
         }
-        let concerned = [self.remove(&key), cluster.map(|cluster| (key.0.clone(), cluster.clone()))];
+        let affected = [self.remove(&key), cluster.map(|cluster| (key.0.clone(), cluster.clone()))];
         let key = Arc::new(key);
         self.by_cluster.extend(cluster.map(|cluster| (cluster.clone(), key.clone())));
         let entry = Entry {
@@ -149,7 +149,7 @@ impl Table {
             is_unlisted: false,
         };
         self.objects.insert(key, entry);
-        concerned.into_iter().flatten().collect()
+        affected.into_iter().flatten().collect()
     }
 
     /// Gives the cluster that it belonged to.
@@ -161,8 +161,8 @@ impl Table {
 
     fn remove_unlisted(&mut self) -> BTreeSet<Key> {
         let unlisted = self.objects.iter().filter(|(_, entry)| entry.is_unlisted);
-        let gone: Vec<_> = unlisted.map(|(key, _)| key.clone()).collect();
-        gone.iter().filter_map(|key| self.remove(key)).collect()
+        let deleted: Vec<_> = unlisted.map(|(key, _)| key.clone()).collect();
+        deleted.iter().filter_map(|key| self.remove(key)).collect()
     }
 }
 
@@ -183,8 +183,8 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_has_its_own_objects_and_none_of_a_namesake() {
-        let packed = Packed::empty();
+    fn lookup_by_cluster_is_scoped_to_its_namespace() {
+        let cache = PackedCache::empty();
         for (namespace, name, cluster) in [
             ("b", "y", "prod"),
             ("b", "x", "prod"),
@@ -192,40 +192,40 @@ mod tests {
             ("c", "x", "prod"),
             ("c", "z", "test"),
         ] {
-            packed.note(Event::Apply(pod(namespace, name, cluster)));
+            cache.apply(Event::Apply(pod(namespace, name, cluster)));
         }
         assert_eq!(
-            packed.of_cluster(&cluster("b", "prod")),
+            cache.of_cluster(&cluster("b", "prod")),
             ["x", "y"].map(|name| Arc::new(pod("b", name, "prod")))
         );
-        assert_eq!(packed.of_cluster(&cluster("c", "prod")).len(), 1);
+        assert_eq!(cache.of_cluster(&cluster("c", "prod")).len(), 1);
         assert_eq!(
-            packed.note(Event::Apply(pod("c", "x", "test"))),
+            cache.apply(Event::Apply(pod("c", "x", "test"))),
             [cluster("c", "prod"), cluster("c", "test")].into()
         );
-        assert_eq!(packed.of_cluster(&cluster("c", "prod")), []);
+        assert_eq!(cache.of_cluster(&cluster("c", "prod")), []);
     }
 
     #[test]
-    fn a_new_list_tells_only_what_has_changed_and_nothing_stays_of_what_went() {
-        let packed = Arc::new(Packed::empty());
-        let (stays, goes) = (pod("a", "x", "prod"), pod("a", "y", "test"));
+    fn relist_reports_only_changes_and_drops_deleted_objects() {
+        let cache = Arc::new(PackedCache::empty());
+        let (retained, deleted) = (pod("a", "x", "prod"), pod("a", "y", "test"));
         for event in [
             Event::Init,
-            Event::InitApply(stays.clone()),
-            Event::InitApply(goes),
+            Event::InitApply(retained.clone()),
+            Event::InitApply(deleted),
             Event::InitDone,
         ] {
-            assert_eq!(packed.clone().filled().now_or_never(), None);
-            packed.note(event);
+            assert_eq!(cache.clone().wait_for_sync().now_or_never(), None);
+            cache.apply(event);
         }
-        assert_eq!(packed.clone().filled().now_or_never(), Some(()));
-        for event in [Event::Init, Event::InitApply(stays.clone())] {
-            assert_eq!(packed.note(event), [].into());
+        assert_eq!(cache.clone().wait_for_sync().now_or_never(), Some(()));
+        for event in [Event::Init, Event::InitApply(retained.clone())] {
+            assert_eq!(cache.apply(event), [].into());
         }
-        assert_eq!(packed.note(Event::InitDone), [cluster("a", "test")].into());
-        assert_eq!(packed.note(Event::Delete(stays)), [cluster("a", "prod")].into());
-        let table = packed.table.lock();
+        assert_eq!(cache.apply(Event::InitDone), [cluster("a", "test")].into());
+        assert_eq!(cache.apply(Event::Delete(retained)), [cluster("a", "prod")].into());
+        let table = cache.table.lock();
         assert!(table.objects.is_empty() && table.by_cluster.is_empty());
     }
 }

@@ -15,7 +15,7 @@ pub enum Scope {
 
 impl Scope {
     /// The scopes to work in: one for all namespaces unless some are named.
-    pub fn of(namespaces: &[String]) -> Vec<Scope> {
+    pub fn from_namespaces(namespaces: &[String]) -> Vec<Scope> {
         if namespaces.is_empty() {
             return vec![Scope::All];
         }
@@ -34,10 +34,10 @@ impl Scope {
     }
 
     /// Whether a namespace is in it.
-    pub fn holds(&self, namespace: &str) -> bool {
+    pub fn contains(&self, namespace: &str) -> bool {
         match self {
             Scope::All => true,
-            Scope::Namespace(own) => own == namespace,
+            Scope::Namespace(name) => name == namespace,
         }
     }
 }

@@ -20,17 +20,17 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     claims,
-    kept::{Fate, Kept, Watch},
-    nodes::Cordoned,
-    packed::Packed,
+    typed::{Presence, TypedCache, WatchTask},
+    nodes::CordonedNodes,
+    packed::PackedCache,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
-    unreadable::keep_readable,
+    unreadable::open_tolerant,
 };
 use crate::runtime::{
     key::{key, reference},
     locked::Locked,
-    triggers::{Change, Triggers},
+    triggers::{ClusterChange, Triggers},
     watch,
 };
 
@@ -38,76 +38,76 @@ use crate::runtime::{
 pub struct Stores {
     /// Where they are.
     pub scope: Scope,
-    pub clusters: Kept<KvCluster>,
-    pub tenants: Kept<Tenant>,
+    pub clusters: TypedCache<KvCluster>,
+    pub tenants: TypedCache<Tenant>,
     pub tenant_index: Arc<Locked<TenantIndex>>,
-    pub pods: Arc<Packed<Pod>>,
-    pub service_accounts: Arc<Packed<PartialObjectMeta<ServiceAccount>>>,
+    pub pods: Arc<PackedCache<Pod>>,
+    pub service_accounts: Arc<PackedCache<PartialObjectMeta<ServiceAccount>>>,
     /// The members' files.
-    pub config_maps: Arc<Packed<PartialObjectMeta<ConfigMap>>>,
-    pub services: Arc<Packed<PartialObjectMeta<Service>>>,
-    pub stateful_sets: Arc<Packed<PartialObjectMeta<StatefulSet>>>,
-    pub disruption_budgets: Arc<Packed<PartialObjectMeta<PodDisruptionBudget>>>,
-    pub network_policies: Arc<Packed<PartialObjectMeta<NetworkPolicy>>>,
-    pub claims: Arc<Packed<PersistentVolumeClaim>>,
-    pub cordoned: Cordoned,
+    pub config_maps: Arc<PackedCache<PartialObjectMeta<ConfigMap>>>,
+    pub services: Arc<PackedCache<PartialObjectMeta<Service>>>,
+    pub stateful_sets: Arc<PackedCache<PartialObjectMeta<StatefulSet>>>,
+    pub disruption_budgets: Arc<PackedCache<PartialObjectMeta<PodDisruptionBudget>>>,
+    pub network_policies: Arc<PackedCache<PartialObjectMeta<NetworkPolicy>>>,
+    pub claims: Arc<PackedCache<PersistentVolumeClaim>>,
+    pub cordoned: CordonedNodes,
 }
 
 impl Stores {
     /// Empty until the watches are polled.
-    pub fn open(client: &Client, scope: Scope, triggers: &Arc<Triggers>) -> (Self, Vec<Watch>) {
+    pub fn open(client: &Client, scope: Scope, triggers: &Arc<Triggers>) -> (Self, Vec<WatchTask>) {
         let mut watches = Vec::new();
         let tenant_index = Arc::default();
         let stores = Stores {
             clusters: clusters(scope.api(client), triggers.clone(), &mut watches),
             tenants: tenants(scope.api(client), Arc::clone(&tenant_index), triggers.clone(), &mut watches),
             tenant_index,
-            pods: made(scope.api(client), trim, triggers, &mut watches),
-            service_accounts: made(scope.api(client), version_only, triggers, &mut watches),
-            config_maps: made(scope.api(client), without_managers, triggers, &mut watches),
-            services: made(scope.api(client), version_only, triggers, &mut watches),
-            stateful_sets: made(scope.api(client), without_managers, triggers, &mut watches),
-            disruption_budgets: made(scope.api(client), version_only, triggers, &mut watches),
-            network_policies: made(scope.api(client), version_only, triggers, &mut watches),
-            claims: made(scope.api(client), claims::trim, triggers, &mut watches),
-            cordoned: Cordoned::open(client, &scope, &mut watches),
+            pods: managed(scope.api(client), trim_pod, triggers, &mut watches),
+            service_accounts: managed(scope.api(client), keep_version_only, triggers, &mut watches),
+            config_maps: managed(scope.api(client), strip_managed_fields, triggers, &mut watches),
+            services: managed(scope.api(client), keep_version_only, triggers, &mut watches),
+            stateful_sets: managed(scope.api(client), strip_managed_fields, triggers, &mut watches),
+            disruption_budgets: managed(scope.api(client), keep_version_only, triggers, &mut watches),
+            network_policies: managed(scope.api(client), keep_version_only, triggers, &mut watches),
+            claims: managed(scope.api(client), claims::trim, triggers, &mut watches),
+            cordoned: CordonedNodes::open(client, &scope, &mut watches),
             scope,
         };
         (stores, watches)
     }
 }
 
-fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<KvCluster> {
-    keep_readable(api, watch::config(), without_managers, watches, move |cluster, fate| {
-        if fate == Fate::There {
+fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<WatchTask>) -> TypedCache<KvCluster> {
+    open_tolerant(api, watch::config(), strip_managed_fields, watches, move |cluster, presence| {
+        if presence == Presence::Present {
             triggers.cluster(ObjectRef::from_obj(cluster));
         }
-        triggers.change(Change::Cluster(key(cluster)));
+        triggers.change(ClusterChange::Cluster(key(cluster)));
     })
 }
 
-fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<Watch>) -> Kept<Tenant> {
-    keep_readable(api, watch::config(), tenants::trim, watches, move |tenant, fate| {
-        index.lock().note(tenant, fate);
-        match fate {
-            Fate::There => triggers.tenant(ObjectRef::from_obj(tenant)),
-            Fate::Gone => triggers.change(Change::TenantGone(cluster_of(tenant))),
+fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Triggers>, watches: &mut Vec<WatchTask>) -> TypedCache<Tenant> {
+    open_tolerant(api, watch::config(), tenants::trim, watches, move |tenant, presence| {
+        index.lock().update(tenant, presence);
+        match presence {
+            Presence::Present => triggers.tenant(ObjectRef::from_obj(tenant)),
+            Presence::Deleted => triggers.change(ClusterChange::TenantDeleted(cluster_of(tenant))),
         }
     })
 }
 
 /// Objects that were made for KvClusters: a change of one concerns its cluster.
-fn made<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mut Vec<Watch>) -> Arc<Packed<K>>
+fn managed<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mut Vec<WatchTask>) -> Arc<PackedCache<K>>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
     let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_APPLICATION}={NODE_APPLICATION}"));
     let triggers = triggers.clone();
-    Packed::open(api, ours, trim, watches, move |cluster| triggers.cluster(reference(&cluster)))
+    PackedCache::open(api, ours, trim, watches, move |cluster| triggers.cluster(reference(&cluster)))
 }
 
 /// Keeps only what tells that an object has changed, and whose it is.
-fn version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>) {
+fn keep_version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>) {
     let metadata = &mut object.metadata;
     (
         object.types,
@@ -121,7 +121,7 @@ fn version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>
 }
 
 /// Drops who has set which field, and the copy of the object that `kubectl apply` keeps: neither is read here.
-fn without_managers<K: Resource>(object: &mut K) {
+fn strip_managed_fields<K: Resource>(object: &mut K) {
     let metadata = object.meta_mut();
     metadata.managed_fields = None;
     if let Some(annotations) = &mut metadata.annotations {
@@ -130,8 +130,8 @@ fn without_managers<K: Resource>(object: &mut K) {
 }
 
 /// Drops what is not read here of a pod: most of it.
-fn trim(pod: &mut Pod) {
-    without_managers(pod);
+fn trim_pod(pod: &mut Pod) {
+    strip_managed_fields(pod);
     if let Some(spec) = &mut pod.spec {
         let volumes = spec.volumes.take().unwrap_or_default();
         let containers = std::mem::take(&mut spec.containers).into_iter();
@@ -151,7 +151,7 @@ fn trim(pod: &mut Pod) {
     }
     if let Some(status) = &mut pod.status {
         let conditions = status.conditions.take().unwrap_or_default();
-        let read = |condition: &PodCondition| matches!(condition.type_.as_str(), "Ready" | "PodScheduled");
+        let is_used = |condition: &PodCondition| matches!(condition.type_.as_str(), "Ready" | "PodScheduled");
         for container in status.container_statuses.iter_mut().flatten() {
             (container.resources, container.allocated_resources, container.volume_mounts) = (None, None, None);
         }
@@ -161,7 +161,7 @@ fn trim(pod: &mut Pod) {
             start_time: status.start_time.take(),
             reason: status.reason.take(),
             message: status.message.take(),
-            conditions: Some(conditions.into_iter().filter(read).collect()),
+            conditions: Some(conditions.into_iter().filter(is_used).collect()),
             container_statuses: status.container_statuses.take(),
             ..PodStatus::default()
         };

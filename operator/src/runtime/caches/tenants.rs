@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use kube::ResourceExt;
 use kvfleet_crds::Tenant;
 
-use super::kept::Fate;
+use super::typed::Presence;
 use crate::runtime::key::{Key, key};
 
 #[derive(Default)]
@@ -19,9 +19,9 @@ pub struct TenantIndex {
 
 /// The KvCluster that a Tenant names.
 pub fn cluster_of(tenant: &Tenant) -> Key {
-    let named = &tenant.spec.cluster_ref;
-    let namespace = named.namespace.clone().or_else(|| tenant.namespace());
-    (namespace.unwrap_or_default(), named.name.clone())
+    let cluster_ref = &tenant.spec.cluster_ref;
+    let namespace = cluster_ref.namespace.clone().or_else(|| tenant.namespace());
+    (namespace.unwrap_or_default(), cluster_ref.name.clone())
 }
 
 /// The tenant's name in URLs and in the log.
@@ -37,10 +37,10 @@ pub fn trim(tenant: &mut Tenant) {
 }
 
 impl TenantIndex {
-    pub fn note(&mut self, tenant: &Tenant, fate: Fate) {
+    pub fn update(&mut self, tenant: &Tenant, presence: Presence) {
         let (namespace, name) = key(tenant);
-        note(&mut self.by_cluster, cluster_of(tenant), (tenant_name(tenant), key(tenant)), fate);
-        note(&mut self.by_namespace, namespace, name, fate);
+        update_entry(&mut self.by_cluster, cluster_of(tenant), (tenant_name(tenant), key(tenant)), presence);
+        update_entry(&mut self.by_namespace, namespace, name, presence);
     }
 
     /// Those of a cluster: all, or those that want one tenant name.
@@ -61,7 +61,7 @@ impl TenantIndex {
             }
         }
         for entry in replaced {
-            note(&mut self.by_cluster, cluster.clone(), entry, Fate::Gone);
+            update_entry(&mut self.by_cluster, cluster.clone(), entry, Presence::Deleted);
         }
         found
     }
@@ -72,11 +72,11 @@ impl TenantIndex {
     }
 }
 
-fn note<G: Clone + Eq + std::hash::Hash, T: Ord>(index: &mut HashMap<G, BTreeSet<T>>, group: G, entry: T, fate: Fate) {
+fn update_entry<G: Clone + Eq + std::hash::Hash, T: Ord>(index: &mut HashMap<G, BTreeSet<T>>, group: G, entry: T, presence: Presence) {
     let entries = index.entry(group.clone()).or_default();
-    match fate {
-        Fate::There => entries.insert(entry),
-        Fate::Gone => entries.remove(&entry),
+    match presence {
+        Presence::Present => entries.insert(entry),
+        Presence::Deleted => entries.remove(&entry),
     };
     if entries.is_empty() {
         index.remove(&group);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn tenants_are_found_across_namespaces_and_nothing_stays_of_those_that_went() {
+    fn index_spans_namespaces_and_drops_deleted_tenants() {
         let all = [
             tenant("a", "x", "prod"),
             tenant("b", "x", "prod"),
@@ -101,17 +101,17 @@ mod tests {
             tenant("c", "x", "test"),
         ];
         let mut index = TenantIndex::default();
-        index.note(&tenant("c", "x", "prod"), Fate::There);
+        index.update(&tenant("c", "x", "prod"), Presence::Present);
         for tenant in &all {
-            index.note(tenant, Fate::There);
+            index.update(tenant, Presence::Present);
         }
-        let get = |wanted: &Key| all.iter().find(|tenant| key(*tenant) == *wanted).cloned().map(Box::new);
+        let get = |target: &Key| all.iter().find(|tenant| key(*tenant) == *target).cloned().map(Box::new);
         for (name, count) in [(None, 3), (Some("x"), 2), (Some("y"), 1), (Some("w"), 0)] {
             assert_eq!(index.of_cluster(&cluster_of(&all[0]), name, get).len(), count, "{name:?}");
         }
         assert_eq!(index.in_namespace("b").count(), 2);
         for tenant in &all {
-            index.note(tenant, Fate::Gone);
+            index.update(tenant, Presence::Deleted);
         }
         assert!(index.by_cluster.is_empty() && index.by_namespace.is_empty());
     }

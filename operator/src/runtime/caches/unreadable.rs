@@ -23,7 +23,7 @@ use kvfleet_crds::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::kept::{Fate, Kept, Seen, Watch, follow};
+use super::typed::{Presence, TypedCache, WatchItem, WatchTask, from_events};
 use crate::{
     error::chain,
     runtime::{
@@ -34,14 +34,14 @@ use crate::{
 };
 
 /// How often statuses that are owed are written. One is owed until the watch shows it.
-const TELL: Duration = Duration::from_secs(2);
+const PATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// An error quotes the value, which may be of any length; characters.
-const LONGEST_PROBLEM: usize = 300;
+const MAX_PROBLEM_CHARS: usize = 300;
 
 /// An object, or why it cannot be read. Unlike kube's `DeserializeGuard` it names the field and keeps the status, which records how the
 /// group was formed.
 #[derive(Clone, Debug)]
-struct Stored<K>(Result<K, Box<Unreadable>>);
+struct Parsed<K>(Result<K, Box<Unreadable>>);
 
 #[derive(Clone, Debug)]
 struct Unreadable {
@@ -50,58 +50,58 @@ struct Unreadable {
     patch: Option<Value>,
 }
 
-/// As [`super::kept::keep`].
-pub fn keep_readable<K>(
+/// As [`super::typed::keep`].
+pub fn open_tolerant<K>(
     api: Api<K>,
     config: watcher::Config,
     trim: fn(&mut K),
-    watches: &mut Vec<Watch>,
-    tell: impl Fn(&K, Fate) + Send + 'static,
-) -> Kept<K>
+    watches: &mut Vec<WatchTask>,
+    notify: impl Fn(&K, Presence) + Send + 'static,
+) -> TypedCache<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
     let client = api.clone().into_client();
-    let api: Api<Stored<K>> = match api.namespace() {
+    let api: Api<Parsed<K>> = match api.namespace() {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
-    let owed = Arc::new(Owed::default());
-    watches.push(write_statuses(client, K::url_path, owed.clone()).boxed());
-    let events = watch::events(api, config).map_ok(move |event| sort(event, &mut owed.lock()));
-    follow(events, trim, watches, tell)
+    let pending = Arc::new(PendingPatches::default());
+    watches.push(write_statuses(client, K::url_path, pending.clone()).boxed());
+    let events = watch::events(api, config).map_ok(move |event| classify(event, &mut pending.lock()));
+    from_events(events, trim, watches, notify)
 }
 
-type Owed = Locked<HashMap<Key, Value>>;
+type PendingPatches = Locked<HashMap<Key, Value>>;
 
-fn sort<K: Resource<DynamicType = ()>>(event: Event<Stored<K>>, owed: &mut HashMap<Key, Value>) -> Seen<K> {
-    let is_there = !matches!(event, Event::Delete(_));
-    let (stored, event): (_, fn(K) -> Event<K>) = match event {
+fn classify<K: Resource<DynamicType = ()>>(event: Event<Parsed<K>>, pending: &mut HashMap<Key, Value>) -> WatchItem<K> {
+    let exists = !matches!(event, Event::Delete(_));
+    let (parsed, event): (_, fn(K) -> Event<K>) = match event {
         Event::Init => {
-            owed.clear();
-            return Seen::Event(Event::Init);
+            pending.clear();
+            return WatchItem::Event(Event::Init);
         }
-        Event::InitDone => return Seen::Event(Event::InitDone),
-        Event::InitApply(stored) => (stored, Event::InitApply),
-        Event::Apply(stored) => (stored, Event::Apply),
-        Event::Delete(stored) => (stored, Event::Delete),
+        Event::InitDone => return WatchItem::Event(Event::InitDone),
+        Event::InitApply(parsed) => (parsed, Event::InitApply),
+        Event::Apply(parsed) => (parsed, Event::Apply),
+        Event::Delete(parsed) => (parsed, Event::Delete),
     };
-    let key = key(&stored);
-    owed.remove(&key);
-    match stored.0 {
-        Ok(object) => Seen::Event(event(object)),
+    let key = key(&parsed);
+    pending.remove(&key);
+    match parsed.0 {
+        Ok(object) => WatchItem::Event(event(object)),
         Err(unreadable) => {
-            owed.extend(unreadable.patch.filter(|_| is_there).map(|patch| (key.clone(), patch)));
-            Seen::Unreadable(reference(&key))
+            pending.extend(unreadable.patch.filter(|_| exists).map(|patch| (key.clone(), patch)));
+            WatchItem::Unreadable(reference(&key))
         }
     }
 }
 
-async fn write_statuses(client: Client, path: fn(&(), Option<&str>) -> String, owed: Arc<Owed>) {
+async fn write_statuses(client: Client, path: fn(&(), Option<&str>) -> String, pending: Arc<PendingPatches>) {
     let parameters = PatchParams::apply(MANAGER).force();
     loop {
-        tokio::time::sleep(TELL).await;
-        let due = owed.lock().clone();
+        tokio::time::sleep(PATCH_INTERVAL).await;
+        let due = pending.lock().clone();
         for ((namespace, name), patch) in due {
             let path = path(&(), Some(&namespace));
             let written = match Request::new(&path).patch_subresource("status", &name, &parameters, &Patch::Apply(patch)) {
@@ -114,15 +114,15 @@ async fn write_statuses(client: Client, path: fn(&(), Option<&str>) -> String, o
     }
 }
 
-impl<'de, K: DeserializeOwned> Deserialize<'de> for Stored<K> {
+impl<'de, K: DeserializeOwned> Deserialize<'de> for Parsed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let object = Value::deserialize(deserializer)?;
         // By way of text: the program has that parser of `K` anyway, and the line of an error names the field.
         let text = serde_json::to_string_pretty(&object).map_err(serde::de::Error::custom)?;
         match serde_json::from_str(&text) {
-            Ok(read) => Ok(Stored(Ok(read))),
-            Err(error) => match Unreadable::new(&object, &problem(&text, &error)) {
-                Ok(unreadable) => Ok(Stored(Err(Box::new(unreadable)))),
+            Ok(read) => Ok(Parsed(Ok(read))),
+            Err(error) => match Unreadable::new(&object, &describe_error(&text, &error)) {
+                Ok(unreadable) => Ok(Parsed(Err(Box::new(unreadable)))),
                 Err(error) => Err(serde::de::Error::custom(error)),
             },
         }
@@ -130,7 +130,7 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Stored<K> {
 }
 
 /// The field at the error's line of indented JSON, and what is wrong with it.
-fn problem(text: &str, error: &serde_json::Error) -> String {
+fn describe_error(text: &str, error: &serde_json::Error) -> String {
     let mut path = Vec::new();
     for line in text.lines().take(error.line()) {
         let content = line.trim_start();
@@ -144,8 +144,8 @@ fn problem(text: &str, error: &serde_json::Error) -> String {
     let path: Vec<&str> = path.into_iter().map(|(_, name)| name).collect();
     // The line moves with each write of the status.
     let error = error.to_string();
-    let what = error.rsplit_once(" at line ").map_or(error.as_str(), |(what, _)| what);
-    format!("{}: {what}", path.join(".")).chars().take(LONGEST_PROBLEM).collect()
+    let detail = error.rsplit_once(" at line ").map_or(error.as_str(), |(detail, _)| detail);
+    format!("{}: {detail}", path.join(".")).chars().take(MAX_PROBLEM_CHARS).collect()
 }
 
 impl Unreadable {
@@ -167,15 +167,15 @@ impl Unreadable {
             "metadata": { "name": metadata.name, "resourceVersion": metadata.resource_version },
             "status": status,
         });
-        let is_told = conditions.iter().all(|condition| before.contains(condition));
+        let is_reported = conditions.iter().all(|condition| before.contains(condition));
         Ok(Unreadable {
             metadata,
-            patch: (!is_told).then_some(patch),
+            patch: (!is_reported).then_some(patch),
         })
     }
 }
 
-impl<K: Resource<DynamicType = ()>> Resource for Stored<K> {
+impl<K: Resource<DynamicType = ()>> Resource for Parsed<K> {
     type DynamicType = ();
     type Scope = K::Scope;
 
@@ -210,16 +210,16 @@ mod tests {
 
     use super::*;
 
-    fn read(engine: &str, status: &Value) -> Stored<KvCluster> {
+    fn read(engine: &str, status: &Value) -> Parsed<KvCluster> {
         let spec = json!({ "logging": {}, "storage": { "size": "1Gi", "engine": engine } });
         serde_json::from_value(json!({ "metadata": { "name": "prod", "generation": 4 }, "spec": spec, "status": status })).unwrap()
     }
 
     #[test]
-    fn an_unreadable_object_is_told_its_field_once_and_keeps_its_record() {
-        let record = json!({ "clusterId": "c1" });
-        assert!(read("memory", &record).0.is_ok());
-        let status = &read("tape", &record).0.unwrap_err().patch.unwrap()["status"];
+    fn unreadable_object_is_reported_once_and_keeps_its_status() {
+        let old_status = json!({ "clusterId": "c1" });
+        assert!(read("memory", &old_status).0.is_ok());
+        let status = &read("tape", &old_status).0.unwrap_err().patch.unwrap()["status"];
         assert_eq!(status["clusterId"], "c1");
         let message = status["conditions"][0]["message"].as_str().unwrap();
         assert!(message.starts_with("spec.storage.engine: unknown variant `tape`"), "{message}");

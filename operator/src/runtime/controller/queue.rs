@@ -2,7 +2,7 @@
 //!
 //! In: names, each with the cause of its look. Out: each name once, however often it was added, and never while it is being looked at.
 //! Each [`Cause`] has a lane, and the lanes take turns: an edit does not wait for the ten thousand looks that follow a start, and no object
-//! starves. In a lane the namespaces take turns, and none holds more than its [`share`] of the workers. Absent: a clock, and the objects.
+//! starves. In a lane the namespaces take turns, and none holds more than its [`max_share`] of the workers. Absent: a clock, and the objects.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -12,7 +12,7 @@ use std::{
 
 use crate::runtime::{
     key::Key,
-    line::{Line, share},
+    fair_queue::{FairQueue, max_share},
 };
 
 /// Why an object is looked at, the least pressing first.
@@ -36,29 +36,29 @@ enum State {
 }
 
 /// One entry for each object at most.
-pub struct Queue {
+pub struct WorkQueue {
     states: HashMap<Arc<Key>, State>,
     /// Timers that are not in their lane yet, the earliest first.
-    later: BTreeSet<(Instant, Arc<Key>)>,
-    timers: Line,
-    changes: Line,
-    edits: Line,
+    delayed: BTreeSet<(Instant, Arc<Key>)>,
+    timers: FairQueue,
+    changes: FairQueue,
+    edits: FairQueue,
     /// The lanes, the one whose turn it is first.
-    turns: [Cause; 3],
+    order: [Cause; 3],
     /// The looks that are under way.
     running: Vec<(Cause, Arc<Key>)>,
     workers: usize,
 }
 
-impl Queue {
+impl WorkQueue {
     pub fn new(workers: usize) -> Self {
-        Queue {
+        WorkQueue {
             states: HashMap::new(),
-            later: BTreeSet::new(),
-            timers: Line::default(),
-            changes: Line::default(),
-            edits: Line::default(),
-            turns: [Cause::Edit, Cause::Change, Cause::Timer],
+            delayed: BTreeSet::new(),
+            timers: FairQueue::default(),
+            changes: FairQueue::default(),
+            edits: FairQueue::default(),
+            order: [Cause::Edit, Cause::Change, Cause::Timer],
             running: Vec::new(),
             workers,
         }
@@ -69,35 +69,35 @@ impl Queue {
         let state = match self.states.remove_entry(&key) {
             Some((key, State::Running(before))) => (key, State::Running(before.max(Some(cause)))),
             Some((key, State::Waiting(before, since))) => {
-                self.later.remove(&(since, key.clone()));
-                self.lane(before).remove(key.clone(), since);
+                self.delayed.remove(&(since, key.clone()));
+                self.queue_for(before).remove(key.clone(), since);
                 (key, State::Waiting(cause.max(before), due.min(since)))
             }
             None => (key, State::Waiting(cause, due)),
         };
         match &state {
-            (key, State::Waiting(Cause::Timer, due)) => self.later.extend([(*due, key.clone())]),
-            (key, State::Waiting(cause, due)) => self.lane(*cause).insert(key.clone(), *due),
+            (key, State::Waiting(Cause::Timer, due)) => self.delayed.extend([(*due, key.clone())]),
+            (key, State::Waiting(cause, due)) => self.queue_for(*cause).insert(key.clone(), *due),
             (_, State::Running(_)) => {}
         }
         self.states.insert(state.0, state.1);
     }
 
-    /// The next object, and since when it was due; none while none is due or no worker is free. It is running until it is [`Queue::done`].
+    /// The next object, and since when it was due; none while none is due or no worker is free. It is running until it is [`WorkQueue::done`].
     pub fn take(&mut self, now: Instant) -> Option<(Key, Cause, Instant)> {
         while self.next_timer().is_some_and(|due| due <= now) {
-            let (due, key) = self.later.pop_first()?;
+            let (due, key) = self.delayed.pop_first()?;
             self.timers.insert(key, due);
         }
-        for cause in self.turns {
-            self.turns.rotate_left(1);
-            let (free, running) = (self.free(cause), self.running.clone());
-            let has_room = |namespace: &str| {
+        for cause in self.order {
+            self.order.rotate_left(1);
+            let (free, running) = (self.free_workers(cause), self.running.clone());
+            let has_capacity = |namespace: &str| {
                 let held = running.iter().filter(|(_, key)| key.0 == namespace).count();
-                held < share(held + free)
+                held < max_share(held + free)
             };
             if free > 0
-                && let Some((key, due)) = self.lane(cause).pop(has_room)
+                && let Some((key, due)) = self.queue_for(cause).pop(has_capacity)
             {
                 self.states.insert(key.clone(), State::Running(None));
                 self.running.push((cause, key.clone()));
@@ -108,31 +108,31 @@ impl Queue {
     }
 
     /// A look has ended, and the next is due at `again` unless the object has changed meanwhile.
-    pub fn done(&mut self, key: Key, again: Option<Instant>, now: Instant) {
+    pub fn done(&mut self, key: Key, requeue_at: Option<Instant>, now: Instant) {
         let Some(State::Running(changed)) = self.states.remove(&key) else {
             return;
         };
         self.running.retain(|(_, running)| **running != key);
-        match (changed, again) {
+        match (changed, requeue_at) {
             (Some(cause), _) => self.add(key, cause, now),
-            (_, Some(again)) => self.add(key, Cause::Timer, again),
+            (_, Some(requeue_at)) => self.add(key, Cause::Timer, requeue_at),
             (_, None) => {}
         }
     }
 
-    /// When time alone may give [`Queue::take`] something.
+    /// When time alone may give [`WorkQueue::take`] something.
     pub fn next_timer(&self) -> Option<Instant> {
-        self.later.first().map(|(due, _)| *due)
+        self.delayed.first().map(|(due, _)| *due)
     }
 
     /// How many are due and wait for a worker.
     pub fn depth(&self, now: Instant) -> usize {
-        let due = self.later.iter().take_while(|(due, _)| *due <= now).count();
-        self.edits.waiting() + self.changes.waiting() + self.timers.waiting() + due
+        let due = self.delayed.iter().take_while(|(due, _)| *due <= now).count();
+        self.edits.count() + self.changes.count() + self.timers.count() + due
     }
 
     /// Some workers are kept for what is more pressing: polls of members that do not answer never take all of them.
-    fn free(&self, cause: Cause) -> usize {
+    fn free_workers(&self, cause: Cause) -> usize {
         let limits = [
             (Cause::Timer, self.workers / 4),
             (Cause::Change, self.workers / 8),
@@ -142,11 +142,11 @@ impl Queue {
         limits
             .into_iter()
             .filter(|(up_to, _)| cause <= *up_to)
-            .map(|(up_to, kept)| self.workers.saturating_sub(taken(up_to) + kept))
+            .map(|(up_to, reserved)| self.workers.saturating_sub(taken(up_to) + reserved))
             .fold(self.workers, usize::min)
     }
 
-    fn lane(&mut self, cause: Cause) -> &mut Line {
+    fn queue_for(&mut self, cause: Cause) -> &mut FairQueue {
         match cause {
             Cause::Timer => &mut self.timers,
             Cause::Change => &mut self.changes,
@@ -166,8 +166,8 @@ mod tests {
     }
 
     #[test]
-    fn a_change_during_a_look_is_looked_at_after_it_and_once() {
-        let (mut queue, now) = (Queue::new(8), Instant::now());
+    fn changes_during_a_reconcile_requeue_once() {
+        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
         let later = now + Duration::from_secs(60);
         queue.add(key(0), Cause::Timer, now);
         assert!(queue.take(now).is_some());
@@ -185,8 +185,8 @@ mod tests {
     }
 
     #[test]
-    fn an_edit_passes_a_backlog_of_looks_that_hang() {
-        let (mut queue, now) = (Queue::new(8), Instant::now());
+    fn edit_overtakes_a_backlog_of_hung_reconciles() {
+        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
         (0..1_000).for_each(|number| queue.add(key(number), Cause::Change, now));
         assert_eq!(std::iter::from_fn(|| queue.take(now)).count(), 5);
         queue.add(key(999), Cause::Edit, now);
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_backlog_of_edits_starves_no_timer() {
-        let (mut queue, now) = (Queue::new(8), Instant::now());
+        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
         (1..1_000).for_each(|number| queue.add(key(number), Cause::Edit, now));
         let running: Vec<_> = std::iter::from_fn(|| queue.take(now)).collect();
         queue.add(key(0), Cause::Timer, now);
@@ -205,11 +205,11 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_whose_looks_hang_leaves_workers_to_the_others() {
-        let (mut queue, now) = (Queue::new(64), Instant::now());
+    fn hung_namespace_leaves_workers_for_others() {
+        let (mut queue, now) = (WorkQueue::new(64), Instant::now());
         let causes = [Cause::Timer, Cause::Change, Cause::Edit];
-        for (lane, cause) in causes.into_iter().enumerate() {
-            (0..1_000).for_each(|number| queue.add(key(lane * 1_000 + number), cause, now));
+        for (index, cause) in causes.into_iter().enumerate() {
+            (0..1_000).for_each(|number| queue.add(key(index * 1_000 + number), cause, now));
             while queue.take(now).is_some() {}
         }
         assert_eq!(queue.next_timer(), None, "what waits for a worker wakes no one");
@@ -221,9 +221,9 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_take_turns_each_with_its_oldest() {
+    fn namespaces_are_served_round_robin_oldest_first() {
         for cause in [Cause::Timer, Cause::Change, Cause::Edit] {
-            let (mut queue, mut now) = (Queue::new(1), Instant::now());
+            let (mut queue, mut now) = (WorkQueue::new(1), Instant::now());
             for name in ["a4", "a3", "a2", "a1", "b1", "b2", "c1"] {
                 now += Duration::from_secs(1);
                 queue.add((name[..1].to_owned(), name.to_owned()), cause, now);

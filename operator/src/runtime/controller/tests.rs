@@ -13,14 +13,14 @@ use super::*;
 use crate::runtime::tests::context;
 
 /// Tries to make something at each look.
-struct Maker(Arc<Context>);
+struct Creator(Arc<Context>);
 
-impl Reconciler for Maker {
+impl Reconciler for Creator {
     const KIND: &'static str = "Tenant";
     type Object = Tenant;
-    type Notes = ();
+    type State = ();
 
-    async fn reconcile(&self, tenant: &Arc<Tenant>, _: &mut Memory<()>) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, tenant: &Arc<Tenant>, _: &mut ObjectState<()>) -> Result<Option<Duration>, Error> {
         let api: Api<Tenant> = Api::namespaced(self.0.client.clone(), "apps");
         api.create(&PostParams::default(), tenant)
             .await
@@ -30,7 +30,7 @@ impl Reconciler for Maker {
 }
 
 /// With the number of requests that were refused.
-fn refusing() -> (Arc<Context>, impl Fn() -> usize) {
+fn rejecting_context() -> (Arc<Context>, impl Fn() -> usize) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counted = requests.clone();
     let context = context(move |_| {
@@ -43,43 +43,43 @@ fn refusing() -> (Arc<Context>, impl Fn() -> usize) {
     (context, move || requests.load(Ordering::Relaxed))
 }
 
-fn made_in(year: u32) -> Tenant {
+fn created_in(year: u32) -> Tenant {
     let metadata = json!({ "namespace": "apps", "name": "acme", "creationTimestamp": format!("{year}-01-01T00:00:00Z") });
     serde_json::from_value(json!({ "metadata": metadata, "spec": { "clusterRef": { "name": "prod" } } })).unwrap()
 }
 
 #[tokio::test]
-async fn a_terminating_namespace_is_left_alone_but_for_its_finalizers() {
-    let (context, requests) = refusing();
+async fn terminating_namespace_is_paused_except_for_finalizers() {
+    let (context, requests) = rejecting_context();
     let (store, mut writer) = reflector::store();
-    let work = Arc::new(Work {
-        reconciler: Maker(context.clone()),
+    let controller = Arc::new(Controller {
+        reconciler: Creator(context.clone()),
         stores: vec![store],
-        looks: context.watchdog.add("Tenant", || None),
-        memories: Memories::default(),
+        tracker: context.watchdog.register("Tenant", || None),
+        states: ObjectStates::default(),
         metrics: context.metrics.controller("Tenant", 1),
         context: context.clone(),
     });
-    let mut look = |tenant: &Tenant| {
+    let mut reconcile = |tenant: &Tenant| {
         writer.apply_watcher_event(&Event::Apply(tenant.clone()));
-        work.clone().look(key(tenant), Cause::Change)
+        controller.clone().process(key(tenant), Cause::Change)
     };
-    let mut tenant = made_in(2020);
-    assert_eq!(look(&tenant).await, Some(terminating::REST));
-    assert!(look(&tenant).await.is_some(), "it may outlast the rest");
+    let mut tenant = created_in(2020);
+    assert_eq!(reconcile(&tenant).await, Some(terminating::PAUSE));
+    assert!(reconcile(&tenant).await.is_some(), "it may outlast the rest");
     assert_eq!(requests(), 1);
-    assert_eq!(context.terminating.rest(&tenant, Instant::now() + 2 * terminating::REST), None);
+    assert_eq!(context.terminating.remaining_pause(&tenant, Instant::now() + 2 * terminating::PAUSE), None);
     tenant.metadata.deletion_timestamp = tenant.metadata.creation_timestamp.clone();
-    assert!(look(&tenant).await.unwrap() < terminating::REST);
+    assert!(reconcile(&tenant).await.unwrap() < terminating::PAUSE);
     assert_eq!(requests(), 2);
 }
 
 #[tokio::test]
-async fn a_terminating_namespace_gets_no_events_and_its_successor_does() {
-    let (context, requests) = refusing();
+async fn events_are_skipped_until_the_namespace_is_recreated() {
+    let (context, requests) = rejecting_context();
     for (year, expected) in [(2020, 1), (2020, 1), (2019, 1), (2021, 2)] {
         context
-            .event(&made_in(year), EventType::Normal, "Ready", "Reconcile", String::new())
+            .event(&created_in(year), EventType::Normal, "Ready", "Reconcile", String::new())
             .await;
         assert_eq!(requests(), expected, "{year}");
     }

@@ -19,7 +19,7 @@ pub struct Epoch {
 
 #[derive(Debug)]
 struct State {
-    own: u64,
+    current: u64,
     /// A higher one, and when a member told it.
     higher: Option<(u64, Instant)>,
 }
@@ -27,7 +27,7 @@ struct State {
 impl Epoch {
     pub fn new(guard: LeaseGuard) -> Self {
         let state = Locked::new(State {
-            own: guard.epoch(),
+            current: guard.epoch(),
             higher: None,
         });
         Epoch { guard, state }
@@ -37,10 +37,10 @@ impl Epoch {
 impl Fence for Epoch {
     fn epoch(&self) -> u64 {
         let mut state = self.state.lock();
-        if let Some((higher, _)) = state.higher.take_if(|(_, told)| self.guard.is_confirmed_after(*told)) {
-            state.own = higher.saturating_add(1);
+        if let Some((higher, _)) = state.higher.take_if(|(_, observed_at)| self.guard.is_confirmed_after(*observed_at)) {
+            state.current = higher.saturating_add(1);
         }
-        state.own
+        state.current
     }
 
     fn time_to_write(&self) -> Option<Duration> {
@@ -49,7 +49,7 @@ impl Fence for Epoch {
 
     fn observe(&self, epoch: u64) {
         let mut state = self.state.lock();
-        if epoch > state.higher.map_or(state.own, |(higher, _)| higher) {
+        if epoch > state.higher.map_or(state.current, |(higher, _)| higher) {
             state.higher = Some((epoch, Instant::now()));
         }
     }
@@ -58,22 +58,22 @@ impl Fence for Epoch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::lease::guard::Moment;
+    use crate::runtime::lease::guard::ClockReading;
 
     #[test]
-    fn only_a_later_renewal_lifts_the_epoch_above_a_members() {
-        let guard = LeaseGuard::new(Duration::from_secs(60), Moment::now());
-        let (epoch, own) = (Epoch::new(guard.clone()), guard.epoch());
-        let sent_before = Moment::now();
-        epoch.observe(own + 500);
+    fn epoch_rises_only_after_a_later_renewal() {
+        let guard = LeaseGuard::new(Duration::from_secs(60), ClockReading::now());
+        let (epoch, initial) = (Epoch::new(guard.clone()), guard.epoch());
+        let sent_before = ClockReading::now();
+        epoch.observe(initial + 500);
         guard.renew(sent_before);
-        assert_eq!(epoch.epoch(), own, "the member may have met a successor");
-        guard.renew(Moment::now());
-        assert_eq!(epoch.epoch(), own + 501);
+        assert_eq!(epoch.epoch(), initial, "the member may have met a successor");
+        guard.renew(ClockReading::now());
+        assert_eq!(epoch.epoch(), initial + 501);
 
-        epoch.observe(own + 900);
+        epoch.observe(initial + 900);
         guard.end();
-        guard.renew(Moment::now());
-        assert_eq!((epoch.epoch(), epoch.time_to_write()), (own + 501, None));
+        guard.renew(ClockReading::now());
+        assert_eq!((epoch.epoch(), epoch.time_to_write()), (initial + 501, None));
     }
 }

@@ -11,14 +11,14 @@ use crate::runtime::locked::Locked;
 
 /// A moment by both clocks: the monotonic one stands still while the machine is suspended, and the time of day may be set back.
 #[derive(Clone, Copy, Debug)]
-pub struct Moment {
+pub struct ClockReading {
     monotonic: Instant,
     wall: SystemTime,
 }
 
-impl Moment {
+impl ClockReading {
     pub fn now() -> Self {
-        Moment {
+        ClockReading {
             monotonic: Instant::now(),
             wall: SystemTime::now(),
         }
@@ -35,7 +35,7 @@ pub struct LeaseGuard {
     duration: Duration,
     epoch: u64,
     /// When the last successful renewal was sent; none once the term is over.
-    renewed: Arc<Locked<Option<Moment>>>,
+    renewed: Arc<Locked<Option<ClockReading>>>,
 }
 
 /// A request was stopped because another replica may be active.
@@ -45,12 +45,12 @@ pub struct NotHeld;
 
 impl LeaseGuard {
     /// A term on a Lease of this duration, acquired by a request that was sent at `begun`.
-    pub fn new(duration: Duration, begun: Moment) -> Self {
-        let unix = begun.wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    pub fn new(duration: Duration, sent_at: ClockReading) -> Self {
+        let unix = sent_at.wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         LeaseGuard {
             duration,
             epoch: u64::try_from(unix.as_millis()).unwrap_or(u64::MAX),
-            renewed: Arc::new(Locked::new(Some(begun))),
+            renewed: Arc::new(Locked::new(Some(sent_at))),
         }
     }
 
@@ -77,13 +77,13 @@ impl LeaseGuard {
     }
 
     /// Whether the API server has confirmed this term in answer to a request sent after `moment`.
-    pub fn is_confirmed_after(&self, moment: Instant) -> bool {
-        self.renewed.lock().is_some_and(|renewed| renewed.monotonic > moment)
+    pub fn is_confirmed_after(&self, time: Instant) -> bool {
+        self.renewed.lock().is_some_and(|renewed| renewed.monotonic > time)
     }
 
-    pub(super) fn renew(&self, begun: Moment) {
+    pub(super) fn renew(&self, sent_at: ClockReading) {
         if let Some(renewed) = self.renewed.lock().as_mut() {
-            *renewed = begun;
+            *renewed = sent_at;
         }
     }
 
@@ -99,10 +99,10 @@ mod tests {
     const DURATION: Duration = Duration::from_secs(12);
 
     fn renewed_ago(monotonic: u64, wall: u64) -> LeaseGuard {
-        let mut moment = Moment::now();
-        moment.monotonic -= Duration::from_secs(monotonic);
-        moment.wall -= Duration::from_secs(wall);
-        LeaseGuard::new(DURATION, moment)
+        let mut reading = ClockReading::now();
+        reading.monotonic -= Duration::from_secs(monotonic);
+        reading.wall -= Duration::from_secs(wall);
+        LeaseGuard::new(DURATION, reading)
     }
 
     #[test]
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn either_clock_ends_the_right_to_write() {
+    fn either_clock_expires_the_guard() {
         assert!(renewed_ago(0, 60).check().is_err(), "the machine was suspended");
         assert!(renewed_ago(9, 0).check().is_err(), "the time of day was set back");
     }

@@ -9,9 +9,9 @@ use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metri
 use crate::runtime::key::key;
 
 #[derive(Debug)]
-pub struct Conditions(pub Vec<Store<KvCluster>>);
+pub struct ConditionsCollector(pub Vec<Store<KvCluster>>);
 
-impl Collector for Conditions {
+impl Collector for ConditionsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let help = "1 for each condition of a KvCluster, with its present status and reason.";
         let mut family = encoder.encode_descriptor("kvfleet_cluster_condition", help, None, MetricType::Gauge)?;

@@ -7,23 +7,23 @@ use prometheus_client::{
     registry::Registry,
 };
 
-const SECONDS: [f64; 13] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 60.0];
+const BUCKET_SECONDS: [f64; 13] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 60.0];
 
 type Labels = Vec<(&'static str, String)>;
 type Histograms = Family<Labels, Histogram, fn() -> Histogram>;
 
 /// Those of all controllers.
-pub struct Families {
+pub struct ControllerFamilies {
     results: Family<Labels, Counter>,
     errors: Family<Labels, Counter>,
     time: Histograms,
     workers: Family<Labels, Gauge>,
-    most_workers: Family<Labels, Gauge>,
+    max_workers: Family<Labels, Gauge>,
     depth: Family<Labels, Gauge>,
     adds: Family<Labels, Counter>,
     retries: Family<Labels, Counter>,
-    waited: Histograms,
-    worked: Histograms,
+    queue_time: Histograms,
+    work_time: Histograms,
 }
 
 /// Those of one.
@@ -33,62 +33,62 @@ pub struct ControllerMetrics {
     pub workers: Gauge,
     pub depth: Gauge,
     pub adds: Counter,
-    pub waited: Histogram,
+    pub queue_time: Histogram,
     failed: [Counter; 3],
-    worked: [Histogram; 2],
+    work_time: [Histogram; 2],
 }
 
-impl Families {
+impl ControllerFamilies {
     pub fn register(registry: &mut Registry) -> Self {
-        let histograms = || Histograms::new_with_constructor(|| Histogram::new(SECONDS));
-        let all = Families {
+        let histograms = || Histograms::new_with_constructor(|| Histogram::new(BUCKET_SECONDS));
+        let all = ControllerFamilies {
             results: Family::default(),
             errors: Family::default(),
             time: histograms(),
             workers: Family::default(),
-            most_workers: Family::default(),
+            max_workers: Family::default(),
             depth: Family::default(),
             adds: Family::default(),
             retries: Family::default(),
-            waited: histograms(),
-            worked: histograms(),
+            queue_time: histograms(),
+            work_time: histograms(),
         };
         let runtime = registry.sub_registry_with_prefix("controller_runtime");
         runtime.register("reconcile", "Reconciliations, by result", all.results.clone());
         runtime.register("reconcile_errors", "Reconciliations that failed", all.errors.clone());
         runtime.register("reconcile_time_seconds", "How long a reconciliation took", all.time.clone());
         runtime.register("active_workers", "Reconciliations under way", all.workers.clone());
-        runtime.register("max_concurrent_reconciles", "How many may be under way", all.most_workers.clone());
+        runtime.register("max_concurrent_reconciles", "How many may be under way", all.max_workers.clone());
         let queue = registry.sub_registry_with_prefix("workqueue");
         queue.register("depth", "Objects that wait for a worker", all.depth.clone());
         queue.register("adds", "Objects that were queued", all.adds.clone());
         queue.register("retries", "Objects that were queued again after a failure", all.retries.clone());
-        queue.register("queue_duration_seconds", "How long an object waited", all.waited.clone());
-        queue.register("work_duration_seconds", "How long an object was worked on", all.worked.clone());
+        queue.register("queue_duration_seconds", "How long an object waited", all.queue_time.clone());
+        queue.register("work_duration_seconds", "How long an object was worked on", all.work_time.clone());
         all
     }
 
     /// Every series is there from now on, so that the first error is a rise.
-    pub fn of(&self, kind: &str, workers: u16) -> ControllerMetrics {
+    pub fn for_kind(&self, kind: &str, workers: u16) -> ControllerMetrics {
         let name = kind.to_lowercase();
-        let own = vec![("controller", name.clone())];
+        let labels = vec![("controller", name.clone())];
         let with = |label, value: &str| vec![("controller", name.clone()), (label, value.to_owned())];
         let queue = with("name", &name);
         let result = |result| self.results.get_or_create_owned(&with("result", result));
-        self.most_workers.get_or_create(&own).set(i64::from(workers));
+        self.max_workers.get_or_create(&labels).set(i64::from(workers));
         ControllerMetrics {
             succeeded: result("success"),
             requeued: result("requeue_after"),
-            workers: self.workers.get_or_create_owned(&own),
+            workers: self.workers.get_or_create_owned(&labels),
             depth: self.depth.get_or_create_owned(&queue),
             adds: self.adds.get_or_create_owned(&queue),
-            waited: self.waited.get_or_create_owned(&queue),
+            queue_time: self.queue_time.get_or_create_owned(&queue),
             failed: [
                 result("error"),
-                self.errors.get_or_create_owned(&own),
+                self.errors.get_or_create_owned(&labels),
                 self.retries.get_or_create_owned(&queue),
             ],
-            worked: [self.time.get_or_create_owned(&own), self.worked.get_or_create_owned(&queue)],
+            work_time: [self.time.get_or_create_owned(&labels), self.work_time.get_or_create_owned(&queue)],
         }
     }
 }
@@ -100,9 +100,9 @@ impl ControllerMetrics {
         }
     }
 
-    pub fn time_work(&self, took: Duration) {
-        for histogram in &self.worked {
-            histogram.observe(took.as_secs_f64());
+    pub fn observe_duration(&self, elapsed: Duration) {
+        for histogram in &self.work_time {
+            histogram.observe(elapsed.as_secs_f64());
         }
     }
 }

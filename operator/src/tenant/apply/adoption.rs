@@ -27,8 +27,8 @@ use crate::{
         context::Context,
     },
     tenant::{
-        names::{Names, is_own},
-        observe::{basis::Basis, fetch::Fetched},
+        names::{TenantNames, is_own},
+        observe::{input::ReconcileInput, fetch::TenantObservation},
     },
 };
 
@@ -37,12 +37,12 @@ use crate::{
 /// # Errors
 /// [`Error::Kubernetes`]; [`Error::Stale`]; those of reading the signing key. The caller must not place the Tenant then, because that
 /// would revoke the tokens.
-pub async fn inherit_tokens(fetched: &Fetched<'_>) -> Result<bool, Error> {
-    let Basis { shared, tenant, names, .. } = fetched.basis;
-    let (Some(cluster), Some(stored), Some(shard)) = (&fetched.cluster, fetched.group.stored(), fetched.group.shard()) else {
+pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Error> {
+    let ReconcileInput { shared, tenant, names, .. } = observed.input;
+    let (Some(cluster), Some(stored), Some(shard)) = (&observed.cluster, observed.lookup.stored(), observed.lookup.shard()) else {
         return Ok(false);
     };
-    if fetched.consent.is_err() || stored.config.owner != names.owner || is_own(tenant, stored) {
+    if observed.consent.is_err() || stored.config.owner != names.owner || is_own(tenant, stored) {
         return Ok(false);
     }
     let context = &shared.context;
@@ -54,12 +54,12 @@ pub async fn inherit_tokens(fetched: &Fetched<'_>) -> Result<bool, Error> {
         return Ok(false);
     };
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref());
-    let cluster_id = cluster_id.ok_or_else(|| Error::Waits("the cluster has no identity yet".to_owned()))?;
-    let signer = shared.signers.of(cluster).await?;
+    let cluster_id = cluster_id.ok_or_else(|| Error::Pending("the cluster has no identity yet".to_owned()))?;
+    let signer = shared.signers.get(cluster).await?;
     if !holds_valid_token(&secret, claims(cluster_id, stored, shard), stored, &signer) {
         return Ok(false);
     }
-    fetched.basis.confirm().await?;
+    observed.input.confirm().await?;
     let name = tenant.name_any();
     let change = json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "predecessorUid": stored.config.uid } });
     Api::<Tenant>::namespaced(context.client.clone(), &names.namespace)
@@ -78,24 +78,24 @@ pub async fn inherit_tokens(fetched: &Fetched<'_>) -> Result<bool, Error> {
 /// Makes the Tenant the controller of its Secret if that is an orphan of the same tenant. Returns whether it did.
 ///
 /// # Errors
-/// [`Error::Kubernetes`]; [`Error::Waits`] if the Tenant is being deleted.
-pub async fn adopt_secret(basis: &Basis<'_>) -> Result<bool, Error> {
-    let Basis { shared, tenant, names, .. } = basis;
+/// [`Error::Kubernetes`]; [`Error::Pending`] if the Tenant is being deleted.
+pub async fn adopt_secret(input: &ReconcileInput<'_>) -> Result<bool, Error> {
+    let ReconcileInput { shared, tenant, names, .. } = input;
     let Some(secret) = read(&shared.context, names).await?.filter(|secret| is_orphan(secret, names)) else {
         return Ok(false);
     };
-    basis.confirm().await?;
+    input.confirm().await?;
     adopt::<Secret>(&shared.context, &secret.metadata, &controller_of(&**tenant)?).await?;
     Ok(true)
 }
 
-async fn read(context: &Context, Names { namespace, secret, .. }: &Names) -> Result<Option<Secret>, Error> {
+async fn read(context: &Context, TenantNames { namespace, secret, .. }: &TenantNames) -> Result<Option<Secret>, Error> {
     let live = Api::<Secret>::namespaced(context.client.clone(), namespace).get_opt(secret).await;
     live.map_err(Error::kubernetes(format!("read Secret {namespace}/{secret}")))
 }
 
 /// The endpoint names the KvCluster, its namespace and the tenant, so the Secret of another tenant never matches.
-fn is_orphan(secret: &Secret, names: &Names) -> bool {
+fn is_orphan(secret: &Secret, names: &TenantNames) -> bool {
     let label = |key| secret.labels().get(key).map(String::as_str);
     controller(&secret.metadata).is_none()
         && label(LABEL_MANAGED_BY) == Some(MANAGER)
@@ -124,23 +124,23 @@ mod tests {
 
     use super::*;
     use crate::tenant::{
-        apply::objects::{Credentials, secret},
-        fixtures::{placed, tenant},
+        apply::objects::{SecretInput, secret},
+        fixtures::{stored_tenant, tenant},
     };
 
     fn signer() -> Signer {
         Signer::from_pem(&Signer::generate().unwrap()).unwrap()
     }
 
-    fn orphan(names: &Names, placed: &TenantStatus, signer: &Signer) -> Secret {
-        let credentials = Credentials {
+    fn orphan(names: &TenantNames, stored: &TenantStatus, signer: &Signer) -> Secret {
+        let credentials = SecretInput {
             name: &names.secret,
             namespace: &names.namespace,
             owner: OwnerReference::default(),
             cluster: &names.cluster.1,
             cluster_id: "id",
             endpoint: &names.endpoint,
-            placed,
+            stored,
             shard: 0,
         };
         secret(credentials, signer)
@@ -148,24 +148,24 @@ mod tests {
 
     #[test]
     fn the_secret_of_another_tenant_or_controller_is_not_adopted() {
-        let acme = Names::of(&tenant("name: acme", ""));
-        let mut secret = orphan(&acme, &placed(), &signer());
+        let acme = TenantNames::of(&tenant("name: acme", ""));
+        let mut secret = orphan(&acme, &stored_tenant(), &signer());
         assert!(is_orphan(&secret, &acme));
-        let rival = tenant("name: rival", "credentials: {secretName: acme-kv-credentials}");
-        assert!(!is_orphan(&secret, &Names::of(&rival)));
-        let mut elsewhere = tenant("name: acme", "");
-        elsewhere.spec.cluster_ref.namespace = Some("storage".to_owned());
-        assert!(!is_orphan(&secret, &Names::of(&elsewhere)));
+        let other = tenant("name: rival", "credentials: {secretName: acme-kv-credentials}");
+        assert!(!is_orphan(&secret, &TenantNames::of(&other)));
+        let mut remote = tenant("name: acme", "");
+        remote.spec.cluster_ref.namespace = Some("storage".to_owned());
+        assert!(!is_orphan(&secret, &TenantNames::of(&remote)));
         secret.owner_references_mut()[0].controller = Some(true);
         assert!(!is_orphan(&secret, &acme));
     }
 
     #[test]
     fn only_a_token_that_members_accept_is_inherited() {
-        let (key, names) = (signer(), Names::of(&tenant("name: acme", "")));
-        let secret = orphan(&names, &placed(), &key);
+        let (key, names) = (signer(), TenantNames::of(&tenant("name: acme", "")));
+        let secret = orphan(&names, &stored_tenant(), &key);
         let holds = |stored: &TenantStatus, key| holds_valid_token(&secret, claims("id", stored, 0), stored, key);
-        let mut stored = placed();
+        let mut stored = stored_tenant();
         assert!(holds(&stored, &key));
         let other_key = signer();
         assert!(!holds(&stored, &other_key));

@@ -4,4 +4,4 @@
 
 mod secret;
 
-pub use secret::{Credentials, claims, secret};
+pub use secret::{SecretInput, claims, secret};

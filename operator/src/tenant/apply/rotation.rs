@@ -1,6 +1,6 @@
 //! Which tokens of a tenant the members must accept now.
 //!
-//! In: the Tenant, what the log holds, and the time. Out: [`Tokens`], and when they change next. Every period counts from the moment at
+//! In: the Tenant, what the log holds, and the time. Out: [`ValidTokens`], and when they change next. Every period counts from the moment at
 //! which the Secret got the token, so neither an operator that is down nor a Secret that cannot be written locks a program out. Absent:
 //! the members' clocks.
 
@@ -12,25 +12,25 @@ use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
 
 use crate::tenant::names::is_own;
 
-const LONGEST_OVERLAP: Duration = Duration::from_secs(24 * 3_600);
+const MAX_OVERLAP: Duration = Duration::from_secs(24 * 3_600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tokens {
+pub struct ValidTokens {
     pub generation: u64,
     /// When the generation before was issued, while it is accepted too.
     pub previous: Option<u64>,
 }
 
-impl Tokens {
+impl ValidTokens {
     pub fn of(stored: &TenantStatus) -> Self {
-        Tokens {
+        ValidTokens {
             generation: stored.config.credential_generation,
             previous: stored.config.previous_credential_issued_at,
         }
     }
 
     fn only(generation: u64) -> Self {
-        Tokens {
+        ValidTokens {
             generation,
             previous: None,
         }
@@ -38,23 +38,23 @@ impl Tokens {
 }
 
 /// `stored` is what the log has under the tenant's name, perhaps of a predecessor.
-pub fn wanted(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -> Tokens {
-    let least = tenant.spec.credentials.min_generation.unwrap_or(1);
-    let Some(stored) = stored else { return Tokens::only(least) };
-    let mut tokens = Tokens::of(stored);
+pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -> ValidTokens {
+    let min = tenant.spec.credentials.min_generation.unwrap_or(1);
+    let Some(stored) = stored else { return ValidTokens::only(min) };
+    let mut tokens = ValidTokens::of(stored);
     let next = tokens.generation.saturating_add(1);
-    if !is_own(tenant, stored) || tokens.generation < least {
-        return Tokens::only(next.max(least));
+    if !is_own(tenant, stored) || tokens.generation < min {
+        return ValidTokens::only(next.max(min));
     }
-    if tokens.generation == least {
+    if tokens.generation == min {
         tokens.previous = None;
     }
-    let Some(written) = written(tenant, stored) else { return tokens };
+    let Some(written) = written_status(tenant, stored) else { return tokens };
     if written.previous_valid_until.as_ref().is_none_or(|until| until.0 <= now) {
         tokens.previous = None;
     }
-    if tokens.previous.is_none() && rotation(tenant, written).is_some_and(|due| due <= now) {
-        return Tokens {
+    if tokens.previous.is_none() && next_rotation(tenant, written).is_some_and(|due| due <= now) {
+        return ValidTokens {
             generation: next,
             previous: Some(stored.credential_issued_at),
         };
@@ -63,9 +63,9 @@ pub fn wanted(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) ->
 }
 
 /// What status says once the Secret holds the token of `stored`.
-pub fn delivered(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> CredentialsStatus {
-    let mut status = written(tenant, stored).cloned().unwrap_or_else(|| {
-        let overlap = period(tenant).map_or(LONGEST_OVERLAP, |period| (period / 2).min(LONGEST_OVERLAP));
+pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> CredentialsStatus {
+    let mut status = written_status(tenant, stored).cloned().unwrap_or_else(|| {
+        let overlap = period(tenant).map_or(MAX_OVERLAP, |period| (period / 2).min(MAX_OVERLAP));
         CredentialsStatus {
             generation: stored.config.credential_generation,
             written_at: Time(now),
@@ -81,17 +81,17 @@ pub fn delivered(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> Cred
 /// How long until the overlap ends, or else until the next rotation.
 pub fn next_change(tenant: &Tenant, written: &CredentialsStatus, now: Timestamp) -> Option<Duration> {
     let until = written.previous_valid_until.as_ref().map(|until| until.0);
-    let due = until.or_else(|| rotation(tenant, written))?;
+    let due = until.or_else(|| next_rotation(tenant, written))?;
     Some(Duration::try_from(due.duration_since(now)).unwrap_or_default())
 }
 
 /// None until the Secret has had the current token.
-fn written<'a>(tenant: &'a Tenant, stored: &TenantStatus) -> Option<&'a CredentialsStatus> {
+fn written_status<'a>(tenant: &'a Tenant, stored: &TenantStatus) -> Option<&'a CredentialsStatus> {
     let written = tenant.status.as_ref()?.credentials.as_ref();
     written.filter(|written| written.generation == stored.config.credential_generation)
 }
 
-fn rotation(tenant: &Tenant, written: &CredentialsStatus) -> Option<Timestamp> {
+fn next_rotation(tenant: &Tenant, written: &CredentialsStatus) -> Option<Timestamp> {
     written.written_at.0.checked_add(period(tenant)?).ok()
 }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     fn stored(generation: u64, previous: Option<u64>) -> TenantStatus {
-        let mut stored = fixtures::placed();
+        let mut stored = fixtures::stored_tenant();
         (stored.config.credential_generation, stored.config.previous_credential_issued_at) = (generation, previous);
         stored.credential_issued_at = 77;
         stored
@@ -118,33 +118,33 @@ mod tests {
     /// Its Secret got the token of `stored` at hour 0.
     fn tenant(credentials: &str, stored: &TenantStatus) -> Tenant {
         let mut tenant = fixtures::tenant("name: acme, uid: u1", &format!("credentials: {{{credentials}}}"));
-        tenant.status.get_or_insert_default().credentials = Some(delivered(&tenant, stored, hour(0)));
+        tenant.status.get_or_insert_default().credentials = Some(delivered_status(&tenant, stored, hour(0)));
         tenant
     }
 
     #[test]
-    fn the_overlap_is_half_the_period_and_a_day_at_most() {
+    fn overlap_is_half_the_period_and_at_most_a_day() {
         let second = stored(2, Some(5));
         for (period, overlap) in [(10, 5), (720, 24)] {
             let tenant = tenant(&format!("rotateEvery: {period}h"), &second);
-            let at = |time| wanted(&tenant, Some(&second), hour(time));
-            assert_eq!(at(overlap - 1), Tokens::of(&second));
-            assert_eq!(at(overlap), Tokens::only(2));
-            assert_eq!(at(period - 1), Tokens::only(2));
-            assert_eq!(at(period), Tokens::of(&stored(3, Some(77))));
-            let next = |stored| hour(1) + next_change(&tenant, &delivered(&tenant, stored, hour(1)), hour(1)).unwrap();
+            let tokens_at = |time| desired(&tenant, Some(&second), hour(time));
+            assert_eq!(tokens_at(overlap - 1), ValidTokens::of(&second));
+            assert_eq!(tokens_at(overlap), ValidTokens::only(2));
+            assert_eq!(tokens_at(period - 1), ValidTokens::only(2));
+            assert_eq!(tokens_at(period), ValidTokens::of(&stored(3, Some(77))));
+            let next = |stored| hour(1) + next_change(&tenant, &delivered_status(&tenant, stored, hour(1)), hour(1)).unwrap();
             assert_eq!((next(&second), next(&stored(2, None))), (hour(overlap), hour(period)));
         }
-        assert_eq!(wanted(&tenant("", &second), Some(&second), hour(99_999)), Tokens::only(2));
+        assert_eq!(desired(&tenant("", &second), Some(&second), hour(99_999)), ValidTokens::only(2));
     }
 
     /// The operator stopped between the log and the Secret, for a long time.
     #[test]
     fn the_token_in_the_secret_is_never_revoked_by_time() {
         let (tenant, second) = (tenant("rotateEvery: 10h", &stored(1, None)), stored(2, Some(5)));
-        assert_eq!(wanted(&tenant, Some(&second), hour(1_000)), Tokens::of(&second));
+        assert_eq!(desired(&tenant, Some(&second), hour(1_000)), ValidTokens::of(&second));
         assert_eq!(
-            delivered(&tenant, &second, hour(1_000)).previous_valid_until,
+            delivered_status(&tenant, &second, hour(1_000)).previous_valid_until,
             Some(Time(hour(1_005)))
         );
     }
@@ -152,15 +152,15 @@ mod tests {
     #[test]
     fn a_revocation_has_no_overlap() {
         let third = stored(3, Some(5));
-        for (least, expected) in [
-            (2, Tokens::of(&third)),
-            (3, Tokens::only(3)),
-            (4, Tokens::only(4)),
-            (9, Tokens::only(9)),
+        for (min, expected) in [
+            (2, ValidTokens::of(&third)),
+            (3, ValidTokens::only(3)),
+            (4, ValidTokens::only(4)),
+            (9, ValidTokens::only(9)),
         ] {
-            let tenant = tenant(&format!("minGeneration: {least}"), &third);
-            assert_eq!(wanted(&tenant, Some(&third), hour(1)), expected);
-            assert_eq!(wanted(&tenant, None, hour(1)), Tokens::only(least));
+            let tenant = tenant(&format!("minGeneration: {min}"), &third);
+            assert_eq!(desired(&tenant, Some(&third), hour(1)), expected);
+            assert_eq!(desired(&tenant, None, hour(1)), ValidTokens::only(min));
         }
     }
 
@@ -184,6 +184,6 @@ mod tests {
     #[test]
     fn a_successor_accepts_no_token_of_its_predecessor() {
         let successor = fixtures::tenant("name: acme, uid: u2", "");
-        assert_eq!(wanted(&successor, Some(&stored(3, Some(5))), hour(0)), Tokens::only(4));
+        assert_eq!(desired(&successor, Some(&stored(3, Some(5))), hour(0)), ValidTokens::only(4));
     }
 }

@@ -23,36 +23,36 @@ use crate::{
 };
 
 /// How long a signing key is taken from memory while its Secret is not watched.
-const RECHECK: Duration = Duration::from_secs(10);
+const KEY_TTL: Duration = Duration::from_secs(10);
 /// The same while no token is signed.
-const RECHECK_IDLE: Duration = Duration::from_secs(300);
+const IDLE_KEY_TTL: Duration = Duration::from_secs(300);
 
 /// By cluster: the KvCluster's uid, when the Secret was read, and what it holds.
-type Known = HashMap<Key, (Option<String>, Instant, Arc<Signer>)>;
+type Entries = HashMap<Key, (Option<String>, Instant, Arc<Signer>)>;
 
-pub struct Signers {
+pub struct SignerCache {
     context: Arc<Context>,
-    known: Locked<Known>,
+    entries: Locked<Entries>,
 }
 
-impl Signers {
+impl SignerCache {
     pub fn new(context: Arc<Context>) -> Self {
-        Signers {
+        SignerCache {
             context,
-            known: Locked::default(),
+            entries: Locked::default(),
         }
     }
 
     pub fn forget(&self, cluster: &Key) {
-        self.known.lock().remove(cluster);
+        self.entries.lock().remove(cluster);
     }
 
     /// Tells one key from another, by what was read last. A key that may have changed is read first.
     pub async fn fingerprint(&self, cluster: &KvCluster) -> Option<String> {
-        let known = self.known.lock().get(&key(cluster)).cloned();
-        let signer = match known {
-            Some((_, checked, signer)) if self.context.secrets.is_current(&key(cluster), checked, RECHECK_IDLE) => signer,
-            _ => self.of(cluster).await.ok()?,
+        let cached = self.entries.lock().get(&key(cluster)).cloned();
+        let signer = match cached {
+            Some((_, read_at, signer)) if self.context.secrets.is_current(&key(cluster), read_at, IDLE_KEY_TTL) => signer,
+            _ => self.get(cluster).await.ok()?,
         };
         Some(crate::hash::short(&serde_json::to_vec(&signer.published()).ok()?))
     }
@@ -60,31 +60,31 @@ impl Signers {
     /// The key that signs a cluster's tokens.
     ///
     /// # Errors
-    /// [`Error::Waits`] while its Secret is not there; [`Error::Certificate`] when it holds no key; [`Error::Kubernetes`].
-    pub async fn of(&self, cluster: &KvCluster) -> Result<Arc<Signer>, Error> {
+    /// [`Error::Pending`] while its Secret is not there; [`Error::Certificate`] when it holds no key; [`Error::Kubernetes`].
+    pub async fn get(&self, cluster: &KvCluster) -> Result<Arc<Signer>, Error> {
         let key = key(cluster);
         let namespace = &key.0;
-        if let Some((uid, checked, signer)) = self.known.lock().get(&key)
+        if let Some((uid, read_at, signer)) = self.entries.lock().get(&key)
             && *uid == cluster.uid()
-            && self.context.secrets.is_current(&key, *checked, RECHECK)
+            && self.context.secrets.is_current(&key, *read_at, KEY_TTL)
         {
             return Ok(signer.clone());
         }
         let name = ClusterNames::new(&key.1).jwt_secret();
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
-        let read = Instant::now();
+        let now = Instant::now();
         let secret = api
             .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?
-            .ok_or_else(|| Error::Waits(format!("the Secret {name} is not there yet")))?;
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} is not there yet")))?;
         let pem = secret
             .data
             .as_ref()
             .and_then(|data| data.get("signing-key.pem"))
-            .ok_or_else(|| Error::Waits(format!("the Secret {name} has no signing-key.pem yet")))?;
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} has no signing-key.pem yet")))?;
         let signer = Arc::new(Signer::from_pem(&String::from_utf8_lossy(&pem.0))?);
-        self.known.lock().insert(key, (cluster.uid(), read, signer.clone()));
+        self.entries.lock().insert(key, (cluster.uid(), now, signer.clone()));
         Ok(signer)
     }
 }

@@ -3,10 +3,10 @@
 use kvfleet_api::{Code, tenant::TenantLimits};
 use kvfleet_crds::conditions::Reason;
 
-use crate::{error::Error, tenant::validate::rejection::Rejection};
+use crate::{error::Error, tenant::validate::rejection::TenantRejection};
 
 /// The rejection of a Tenant with these limits, if `error` says that the members do not know one of them.
-pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<Rejection> {
+pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<TenantRejection> {
     let Error::Member { source, .. } = error else { return None };
     if source.code() != Some(Code::InvalidBody) || !source.to_string().contains("unknown field") {
         return None;
@@ -24,7 +24,7 @@ pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<Rejection> {
         ("eviction", limits.eviction != defaults.eviction),
     ];
     let fields: Vec<&str> = newer.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| field).collect();
-    (!fields.is_empty()).then(|| Rejection {
+    (!fields.is_empty()).then(|| TenantRejection {
         reason: Reason::INVALID_SPEC,
         message: format!(
             "the members run kvnode 0.1.0, which cannot obey {}: leave that out of the Tenant and of the cluster's tenancy, or upgrade the \

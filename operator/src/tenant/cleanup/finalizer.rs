@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::error::Error;
 
-pub fn is_on(tenant: &impl Resource) -> bool {
+pub fn is_present(tenant: &impl Resource) -> bool {
     tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA)
 }
 
@@ -20,7 +20,7 @@ pub fn is_on(tenant: &impl Resource) -> bool {
 ///
 /// # Errors
 /// [`Error::Kubernetes`]
-pub async fn follow(client: &Client, tenant: &Tenant) -> Result<(), Error> {
+pub async fn sync(client: &Client, tenant: &Tenant) -> Result<(), Error> {
     match tenant.spec.deletion_policy {
         DeletionPolicy::Delete => add(client, tenant).await?,
         DeletionPolicy::Retain => remove(client, tenant).await?,
@@ -30,7 +30,7 @@ pub async fn follow(client: &Client, tenant: &Tenant) -> Result<(), Error> {
 
 /// Puts it on; false when it was there.
 async fn add(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
-    if is_on(tenant) {
+    if is_present(tenant) {
         return Ok(false);
     }
     let mut finalizers = tenant.finalizers().to_vec();
@@ -43,7 +43,7 @@ async fn add(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
 /// # Errors
 /// [`Error::Kubernetes`]: a conflict when the Tenant has changed since it was read.
 pub async fn remove(client: &Client, tenant: &impl Resource) -> Result<bool, Error> {
-    if !is_on(tenant) {
+    if !is_present(tenant) {
         return Ok(false);
     }
     let mut finalizers = tenant.finalizers().to_vec();

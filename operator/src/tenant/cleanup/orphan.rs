@@ -15,8 +15,8 @@ use serde_json::Value;
 use crate::{
     error::Error,
     tenant::{
-        observe::{basis::confirm_cluster, members::Members},
-        shared::Shared,
+        observe::{input::confirm_cluster, members::ShardMembers},
+        shared::SharedState,
     },
 };
 
@@ -28,17 +28,17 @@ enum Step {
 
 /// # Errors
 /// [`Error::Kubernetes`]; [`Error::Member`]
-pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, stored: &TenantStatus) -> Result<(), Error> {
-    let Some(step) = step(shared, cluster, stored).await? else {
+pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, stored: &TenantStatus) -> Result<(), Error> {
+    let Some(step) = next_step(shared, cluster, stored).await? else {
         return Ok(());
     };
     // With a stale KvCluster the step is left to the next survey.
-    let Some(confirmed) = confirm_cluster(&shared.context, cluster).await? else {
+    let Some(confirmation) = confirm_cluster(&shared.context, cluster).await? else {
         return Ok(());
     };
     match step {
         Step::Release => {
-            members.release(stored, confirmed).await?;
+            members.release(stored, confirmation).await?;
             // A successor may have taken the tenant over since the check, and has to activate it again.
             let owner = stored.config.owner.split_once('/');
             let owner = owner.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
@@ -49,7 +49,7 @@ pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, sto
         Step::Suspend => {
             let mut config = stored.config.clone();
             config.limits.access = Access::Suspended;
-            members.put(&stored.name, &config, confirmed).await?;
+            members.put(&stored.name, &config, confirmation).await?;
             tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
         }
     }
@@ -57,12 +57,12 @@ pub async fn settle(shared: &Shared, cluster: &KvCluster, members: &Members, sto
 }
 
 /// A pause is waited out. A tenant of a namespace that is not watched is left as it is.
-async fn step(shared: &Shared, cluster: &KvCluster, stored: &TenantStatus) -> Result<Option<Step>, Error> {
+async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantStatus) -> Result<Option<Step>, Error> {
     let context = &shared.context;
     let Some((namespace, name)) = stored.config.owner.split_once('/') else {
         return Ok(None);
     };
-    if cluster.spec.maintenance.paused || stored.state != TenantState::Active || !context.caches.knows_tenants(namespace) {
+    if cluster.spec.maintenance.paused || stored.state != TenantState::Active || !context.caches.tenants_synced(namespace) {
         return Ok(None);
     }
     // Untyped, because the Tenant may hold a value that this operator cannot parse.
@@ -77,7 +77,7 @@ async fn step(shared: &Shared, cluster: &KvCluster, stored: &TenantStatus) -> Re
     if !live.is_some_and(has_uid) {
         return Ok(Some(Step::Release));
     }
-    if stored.config.limits.access == Access::Suspended || shared.consents.ask(cluster, namespace).await?.is_ok() {
+    if stored.config.limits.access == Access::Suspended || shared.consents.check(cluster, namespace).await?.is_ok() {
         return Ok(None);
     }
     Ok(Some(Step::Suspend))
@@ -90,18 +90,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{runtime::tests::context, tenant::fixtures::placed};
+    use crate::{runtime::tests::context, tenant::fixtures::stored_tenant};
 
     #[tokio::test]
-    async fn a_tenant_that_cannot_be_read_is_suspended_when_consent_is_withdrawn() {
+    async fn unreadable_tenant_is_suspended_when_consent_is_withdrawn() {
         let context = context(|_| {
             (
                 200,
                 json!({ "metadata": { "uid": "u1" }, "status": { "predecessorUid": "inherited" } }),
             )
         });
-        context.caches.tenant_scopes()[0].listed.store(true, Ordering::Relaxed);
-        let shared = Shared::new(context);
+        context.caches.tenant_caches()[0].listed.store(true, Ordering::Relaxed);
+        let shared = SharedState::new(context);
         for (from, uid, access, expected) in [
             ("Same", "u1", Access::ReadOnly, Some(Step::Suspend)),
             ("Same", "u1", Access::Suspended, None),
@@ -112,9 +112,9 @@ mod tests {
             let metadata = json!({ "namespace": "storage", "name": "prod" });
             let spec = json!({ "storage": { "size": "1Gi" }, "tenancy": { "allowedNamespaces": { "from": from } } });
             let cluster = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
-            let mut stored = placed();
+            let mut stored = stored_tenant();
             (stored.config.uid, stored.config.limits.access) = (uid.to_owned(), access);
-            assert_eq!(step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
+            assert_eq!(next_step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
         }
     }
 }

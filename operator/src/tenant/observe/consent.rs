@@ -1,6 +1,6 @@
 //! Whether a cluster allows the Tenants of a namespace.
 //!
-//! In: `tenancy.allowedNamespaces`, and a watch of the labels of namespaces. Out: consent, or a [`Rejection`] that says nothing about the
+//! In: `tenancy.allowedNamespaces`, and a watch of the labels of namespaces. Out: consent, or a [`TenantRejection`] that says nothing about the
 //! cluster; and the Tenants to look at when labels change. Absent: the suspension, which is [`crate::tenant::apply::place`]'s.
 
 use std::{
@@ -21,32 +21,32 @@ use tokio::sync::Notify;
 use crate::{
     error::{Error, chain},
     runtime::{caches::tenants::cluster_of, context::Context, locked::Locked, watch},
-    tenant::validate::rejection::Rejection,
+    tenant::validate::rejection::TenantRejection,
 };
 
 type Labels = BTreeMap<String, String>;
 
 /// Given, or refused.
-pub type Consent = Result<(), Rejection>;
+pub type Consent = Result<(), TenantRejection>;
 
-pub struct Consents {
+pub struct ConsentChecker {
     context: Arc<Context>,
     labels: Locked<HashMap<String, Labels>>,
     /// Namespaces are watched from the first selector on: most fleets have none.
-    needed: Notify,
+    start_watch: Notify,
 }
 
-impl Consents {
+impl ConsentChecker {
     pub fn new(context: Arc<Context>) -> Self {
-        Consents {
+        ConsentChecker {
             context,
             labels: Locked::default(),
-            needed: Notify::new(),
+            start_watch: Notify::new(),
         }
     }
 
     /// By what is in memory.
-    pub fn is_given(&self, cluster: &KvCluster, namespace: &str) -> bool {
+    pub fn is_allowed(&self, cluster: &KvCluster, namespace: &str) -> bool {
         allows(cluster, namespace, self.labels.lock().get(namespace))
     }
 
@@ -54,24 +54,24 @@ impl Consents {
     ///
     /// # Errors
     /// [`Error::Kubernetes`]
-    pub async fn ask(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
-        if self.is_given(cluster, namespace) {
+    pub async fn check(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
+        if self.is_allowed(cluster, namespace) {
             return Ok(Ok(()));
         }
-        self.ask_live(cluster, namespace).await
+        self.check_live(cluster, namespace).await
     }
 
     /// By the labels that the API server has, where labels decide.
     ///
     /// # Errors
     /// [`Error::Kubernetes`]
-    pub async fn ask_live(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
+    pub async fn check_live(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
         if allows(cluster, namespace, None) {
             return Ok(Ok(()));
         }
         let reads_labels = self.context.config.watch_namespaces.is_empty();
         if reads_labels && cluster.spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector {
-            self.needed.notify_one();
+            self.start_watch.notify_one();
             let api: Api<Namespace> = Api::all(self.context.client.clone());
             let live = api.get_metadata(namespace).await;
             let live = live.map_err(Error::kubernetes(format!("read the labels of namespace {namespace}")))?;
@@ -83,7 +83,7 @@ impl Consents {
             true => "",
             false => " (from: All, because an operator with watchNamespaces refuses from: Selector)",
         };
-        Ok(Err(Rejection {
+        Ok(Err(TenantRejection {
             reason: Reason::NAMESPACE_NOT_ALLOWED,
             message: format!(
                 "the KvCluster does not allow Tenants of namespace {namespace}: ask the team that runs it to allow the namespace in \
@@ -94,13 +94,13 @@ impl Consents {
 
     /// Watches for as long as it is polled.
     pub async fn run(&self) {
-        self.needed.notified().await;
+        self.start_watch.notified().await;
         let api: Api<PartialObjectMeta<Namespace>> = Api::all(self.context.client.clone());
         let mut events = watch::events(api, watch::config()).boxed();
         while let Some(event) = events.next().await {
             match event {
                 Ok(Event::Init) => self.labels.lock().clear(),
-                Ok(Event::InitApply(namespace) | Event::Apply(namespace)) => self.note(&namespace.name_any(), namespace.labels()),
+                Ok(Event::InitApply(namespace) | Event::Apply(namespace)) => self.update_labels(&namespace.name_any(), namespace.labels()),
                 Ok(Event::Delete(namespace)) => drop(self.labels.lock().remove(&namespace.name_any())),
                 Ok(Event::InitDone) => {}
                 Err(error) => tracing::warn!(error = %chain(&error), "the watch of namespaces broke and is begun again"),
@@ -108,7 +108,7 @@ impl Consents {
         }
     }
 
-    fn note(&self, namespace: &str, labels: &Labels) {
+    fn update_labels(&self, namespace: &str, labels: &Labels) {
         let before = self.labels.lock().insert(namespace.to_owned(), labels.clone());
         if before.as_ref() == Some(labels) {
             return;
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_gives_no_consent() {
+    fn unknown_labels_and_invalid_selectors_deny() {
         let with = |operator| {
             cluster(&format!(
                 "from: Selector, selector: {{matchExpressions: [{{key: a, operator: {operator}}}]}}"

@@ -1,6 +1,6 @@
 //! What a reconciliation has to know: the cluster, what its members hold under the tenant's name, and which other Tenants want that name.
 //!
-//! In: a [`Basis`]. Out: [`Fetched`]. A cluster that cannot be asked is a finding, not a failure: status says so. Absent: any judgement.
+//! In: a [`ReconcileInput`]. Out: [`TenantObservation`]. A cluster that cannot be asked is a finding, not a failure: status says so. Absent: any judgement.
 
 use std::{
     sync::Arc,
@@ -11,59 +11,59 @@ use kube::ResourceExt;
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::{basis::Basis, consent::Consent, members::Members};
+use super::{input::ReconcileInput, consent::Consent, members::ShardMembers};
 use crate::{
     error::chain,
     runtime::{
         key::key,
-        turns::{Asked, Pass, Turn},
+        call_limiter::{CallTarget, CallPermit, PermitResult},
     },
     tenant::{
-        apply::route::{self, Found},
-        names::{Names, is_own},
-        shared::Shared,
-        validate::{Recorded, rejection::Rejection},
+        apply::route::{self, NameLocation},
+        names::{TenantNames, is_own},
+        shared::SharedState,
+        validate::{NameOwner, rejection::TenantRejection},
     },
 };
 
-pub struct Fetched<'a> {
-    pub basis: &'a Basis<'a>,
+pub struct TenantObservation<'a> {
+    pub input: &'a ReconcileInput<'a>,
     /// None also for a Tenant that has no consent and no data there: what is not fetched cannot leak.
     pub cluster: Option<Arc<KvCluster>>,
     pub consent: Consent,
-    pub group: Group,
+    pub lookup: Lookup,
     /// Other Tenants of the cluster with the same name, of allowed namespaces.
-    pub rivals: Vec<Arc<Tenant>>,
+    pub competitors: Vec<Arc<Tenant>>,
 }
 
 /// The members of the cluster, as far as they can be asked.
-pub enum Group {
+pub enum Lookup {
     /// The KvCluster says that it is not available, and why; no member was asked. That it is available again is watched.
     Unavailable(String),
     /// They were asked in vain.
     Unreachable {
         /// What they said last.
-        why: String,
+        cause: String,
         /// When they are asked again.
-        again: Duration,
+        requeue: Duration,
     },
     /// Other Tenants ask them at the moment.
     Busy {
         /// When to look again at the latest.
-        again: Duration,
+        requeue: Duration,
     },
     /// They answer.
     Reached {
         /// Whom to ask: the shard that holds the name, if one does.
-        members: Members,
+        members: ShardMembers,
         /// What they hold under the tenant's name.
         stored: Option<Box<TenantStatus>>,
         /// The turn, which lasts as long as this is held.
-        _pass: Pass,
+        _permit: CallPermit,
     },
 }
 
-impl Group {
+impl Lookup {
     /// What the members hold for this very Tenant.
     pub fn stored_for(&self, tenant: &Tenant) -> Option<&TenantStatus> {
         self.stored().filter(|stored| is_own(tenant, stored))
@@ -71,26 +71,26 @@ impl Group {
 
     /// Whose name it is, by what the members hold. A Tenant of the same namespace and name has it whatever its uid: it was deleted and made
     /// again, and takes its data up.
-    pub fn recorded(&self, names: &Names) -> Recorded<'_> {
+    pub fn name_owner(&self, names: &TenantNames) -> NameOwner<'_> {
         match (self, self.stored()) {
-            (Group::Reached { .. }, stored) => recorded(&names.owner, stored),
-            (_, _) => Recorded::Unknown,
+            (Lookup::Reached { .. }, stored) => name_owner(&names.owner, stored),
+            (_, _) => NameOwner::Unknown,
         }
     }
 
     /// When to look again because of what was found here; none where the rest decides.
-    pub fn again(&self) -> Option<Duration> {
+    pub fn requeue(&self) -> Option<Duration> {
         match self {
-            Group::Unreachable { again, .. } | Group::Busy { again } => Some(*again),
+            Lookup::Unreachable { requeue, .. } | Lookup::Busy { requeue } => Some(*requeue),
             // That the cluster is available again is watched.
-            Group::Unavailable(_) | Group::Reached { .. } => None,
+            Lookup::Unavailable(_) | Lookup::Reached { .. } => None,
         }
     }
 
     /// The shard that holds the name.
     pub fn shard(&self) -> Option<u32> {
         match self {
-            Group::Reached {
+            Lookup::Reached {
                 members, stored: Some(_), ..
             } => Some(members.shard()),
             _ => None,
@@ -99,96 +99,96 @@ impl Group {
 
     pub fn stored(&self) -> Option<&TenantStatus> {
         match self {
-            Group::Unavailable(_) | Group::Unreachable { .. } | Group::Busy { .. } => None,
-            Group::Reached { stored, .. } => stored.as_deref(),
+            Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } => None,
+            Lookup::Reached { stored, .. } => stored.as_deref(),
         }
     }
 }
 
-fn recorded<'a>(owner: &str, stored: Option<&'a TenantStatus>) -> Recorded<'a> {
+fn name_owner<'a>(owner: &str, stored: Option<&'a TenantStatus>) -> NameOwner<'a> {
     match stored {
-        None => Recorded::Free,
-        Some(stored) if stored.config.owner == owner => Recorded::Own,
-        Some(stored) => Recorded::Of(&stored.config.owner),
+        None => NameOwner::Free,
+        Some(stored) if stored.config.owner == owner => NameOwner::Own,
+        Some(stored) => NameOwner::Other(&stored.config.owner),
     }
 }
 
-pub async fn fetch<'a>(basis: &'a Basis<'a>) -> Fetched<'a> {
-    let Basis { shared, tenant, names, .. } = basis;
+pub async fn fetch<'a>(input: &'a ReconcileInput<'a>) -> TenantObservation<'a> {
+    let ReconcileInput { shared, tenant, names, .. } = input;
     let caches = &shared.context.caches;
-    let mut fetched = Fetched {
-        basis,
-        cluster: basis.cluster.clone(),
-        consent: basis.consent.clone(),
-        group: Group::Unavailable("there is no cluster".to_owned()),
-        rivals: Vec::new(),
+    let mut observed = TenantObservation {
+        input,
+        cluster: input.cluster.clone(),
+        consent: input.consent.clone(),
+        lookup: Lookup::Unavailable("there is no cluster".to_owned()),
+        competitors: Vec::new(),
     };
-    let Some(cluster) = fetched.cluster.clone() else {
+    let Some(cluster) = observed.cluster.clone() else {
         let namespace = &names.cluster.0;
-        if !caches.watches(namespace) {
-            fetched.consent = Err(Rejection {
+        if !caches.is_watched(namespace) {
+            observed.consent = Err(TenantRejection {
                 reason: Reason::CLUSTER_NOT_FOUND,
                 message: format!(
                     "clusterRef.namespace is {namespace}, where the operator does not work: add it to the chart's watchNamespaces"
                 ),
             });
         }
-        return fetched;
+        return observed;
     };
     // A stranger costs the members no request and the cluster's Tenants no turn.
-    if fetched.consent.is_err() && !was_placed(shared, tenant, names) {
-        fetched.cluster = None;
-        return fetched;
+    if observed.consent.is_err() && !was_placed(shared, tenant, names) {
+        observed.cluster = None;
+        return observed;
     }
-    fetched.group = reach(shared, tenant, names, &cluster).await;
-    fetched.rivals = caches.tenants_named(&names.cluster, Some(&names.tenant));
-    let is_allowed = |other: &Tenant| shared.consents.is_given(&cluster, &other.namespace().unwrap_or_default());
-    fetched.rivals.retain(|other| other.uid() != tenant.uid() && is_allowed(other));
-    fetched
+    observed.lookup = look_up(shared, tenant, names, &cluster).await;
+    observed.competitors = caches.tenants_named(&names.cluster, Some(&names.tenant));
+    let is_allowed = |other: &Tenant| shared.consents.is_allowed(&cluster, &other.namespace().unwrap_or_default());
+    observed.competitors.retain(|other| other.uid() != tenant.uid() && is_allowed(other));
+    observed
 }
 
 /// Status says so; or, where that was never written or was erased, the last survey.
-fn was_placed(shared: &Shared, tenant: &Tenant, names: &Names) -> bool {
-    let surveyed = shared.figures.get(&names.cluster, tenant.metadata.uid.as_deref());
-    surveyed.is_some() || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
+fn was_placed(shared: &SharedState, tenant: &Tenant, names: &TenantNames) -> bool {
+    let stats = shared.stats.get(&names.cluster, tenant.metadata.uid.as_deref());
+    stats.is_some() || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
 }
 
-async fn reach(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvCluster) -> Group {
-    if let Some(why) = route::obstacle(cluster, tenant) {
-        return Group::Unavailable(why);
+async fn look_up(shared: &SharedState, tenant: &Tenant, names: &TenantNames, cluster: &KvCluster) -> Lookup {
+    if let Some(cause) = route::unavailable_reason(cluster, tenant) {
+        return Lookup::Unavailable(cause);
     }
-    let (own, all) = route::searches(cluster, tenant);
+    let (own, all) = route::search_targets(cluster, tenant);
     if let Some(own) = own {
         match search(shared, tenant, names, cluster, own).await {
-            Group::Unavailable(_) => {}
-            group => return group,
+            Lookup::Unavailable(_) => {}
+            lookup => return lookup,
         }
     }
     search(shared, tenant, names, cluster, all).await
 }
 
 /// In a turn of its own, so that a failure counts against those that were asked and no others.
-async fn search(shared: &Shared, tenant: &Tenant, names: &Names, cluster: &KvCluster, asked: Asked) -> Group {
-    let turns = &shared.turns;
-    let pass = match turns.take(&names.cluster, asked, key(tenant), Instant::now()) {
-        Turn::Taken(pass) => pass,
-        Turn::Waits(again) => return Group::Busy { again },
-        Turn::Closed(why, again) => return Group::Unreachable { why, again },
+async fn search(shared: &SharedState, tenant: &Tenant, names: &TenantNames, cluster: &KvCluster, target: CallTarget) -> Lookup {
+    let limiter = &shared.limiter;
+    let permit = match limiter.acquire(&names.cluster, target, key(tenant), Instant::now()) {
+        PermitResult::Granted(permit) => permit,
+        PermitResult::Wait(requeue) => return Lookup::Busy { requeue },
+        PermitResult::Unavailable(cause, requeue) => return Lookup::Unreachable { cause, requeue },
     };
-    match route::find_name(&shared.context, cluster, asked, &names.tenant).await {
-        Ok(Found::Unknown(why)) => Group::Unavailable(why),
-        Ok(Found::At(members, stored)) => {
-            turns.answered(&names.cluster, asked);
-            Group::Reached {
+    match route::find_name(&shared.context, cluster, target, &names.tenant).await {
+        Ok(NameLocation::Unknown(cause)) => Lookup::Unavailable(cause),
+        Ok(NameLocation::Shard(members, stored)) => {
+            limiter.record_success(&names.cluster, target);
+            Lookup::Reached {
                 members,
                 stored,
-                _pass: pass,
+                _permit: permit,
             }
         }
         Err(error) => {
-            let why = chain(&error);
-            let again = turns.asked_in_vain(&names.cluster, asked, &why, Instant::now());
-            Group::Unreachable { why, again }
+            let cause = chain(&error);
+            let requeue = limiter.record_failure(&names.cluster, target, &cause, Instant::now());
+            Lookup::Unreachable { cause, requeue }
         }
     }
 }
@@ -198,21 +198,21 @@ mod tests {
     use kvfleet_api::tenant::TenantState;
 
     use super::*;
-    use crate::tenant::fixtures::placed;
+    use crate::tenant::fixtures::stored_tenant;
 
     /// Whatever its uid: it was deleted and made again. Released or not: the survey may not have come by yet.
     #[test]
-    fn what_the_log_holds_is_recorded() {
+    fn name_owner_follows_the_stored_tenant() {
         for state in [TenantState::Active, TenantState::Released] {
-            let stored = TenantStatus { state, ..placed() };
-            assert_eq!(recorded("apps/acme", Some(&stored)), Recorded::Own);
-            assert_eq!(recorded("apps/y", Some(&stored)), Recorded::Of("apps/acme"));
+            let stored = TenantStatus { state, ..stored_tenant() };
+            assert_eq!(name_owner("apps/acme", Some(&stored)), NameOwner::Own);
+            assert_eq!(name_owner("apps/y", Some(&stored)), NameOwner::Other("apps/acme"));
         }
-        assert_eq!(recorded("apps/y", None), Recorded::Free);
+        assert_eq!(name_owner("apps/y", None), NameOwner::Free);
     }
 
     #[test]
-    fn no_member_is_asked_before_the_cluster_is_available() {
+    fn members_are_not_queried_until_the_cluster_is_available() {
         let available = |status: &str| {
             format!(
                 "{{conditions: [{{type: Available, status: '{status}', reason: R, message: m, lastTransitionTime: '2026-01-01T00:00:00Z'}}]}}"

@@ -17,7 +17,7 @@ use kvfleet_api::{
 use kvfleet_client::admin::{self, AdminClient};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
 
-use super::basis::Confirmed;
+use super::input::Confirmation;
 use crate::{
     error::Error,
     runtime::{
@@ -28,30 +28,30 @@ use crate::{
 };
 
 /// A member that is alive says within this what it has applied; one that is not must not hold up the others' answers.
-const ANSWER: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Past this no further member is asked one question: each may take some seconds to say that there is no leader.
-const ENOUGH: Duration = Duration::from_secs(10);
+const RETRY_BUDGET: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
-pub struct Members {
+pub struct ShardMembers {
     shard: u32,
     client: AdminClient,
     ports: Vec<MemberPort>,
 }
 
-impl Members {
+impl ShardMembers {
     /// Those that have an address now.
     ///
     /// # Errors
-    /// [`Error::Waits`] when there are none, or no certificate to ask them with.
+    /// [`Error::Pending`] when there are none, or no certificate to ask them with.
     pub async fn of(context: &Context, cluster: &KvCluster, shard: u32) -> Result<Self, Error> {
-        let client = context.admins.of(cluster).await?.in_shard(shard);
+        let client = context.admins.get(cluster).await?.in_shard(shard);
         let key = key(cluster);
         let mut ports: Vec<MemberPort> = context.caches.pods(&key).iter().filter_map(|pod| member_port(pod)).collect();
         let prefix = format!("{}-", ClusterNames::new(&key.1).stateful_set(shard));
         ports.retain(|(pod, ..)| pod.starts_with(&prefix));
         if ports.is_empty() {
-            return Err(Error::Waits(format!(
+            return Err(Error::Pending(format!(
                 "no pod of shard {shard} of the KvCluster {} has an address yet",
                 key.1
             )));
@@ -62,7 +62,7 @@ impl Members {
             .flat_map(|status| &status.shards)
             .find_map(|own| own.primary.as_deref().filter(|_| own.index == shard));
         sort(&mut ports, primary);
-        Ok(Members { shard, client, ports })
+        Ok(ShardMembers { shard, client, ports })
     }
 
     pub fn shard(&self) -> u32 {
@@ -72,19 +72,19 @@ impl Members {
     /// # Errors
     /// [`Error::Member`]
     pub async fn tenant(&self, name: &str) -> Result<Option<TenantStatus>, Error> {
-        self.ask("read the tenant", |address| self.client.tenant(address, name)).await
+        self.try_each("read the tenant", |address| self.client.tenant(address, name)).await
     }
 
     /// # Errors
     /// [`Error::Member`]
     pub async fn tenants(&self) -> Result<Vec<TenantStatus>, Error> {
-        self.ask("list the tenants", |address| self.client.tenants(address)).await
+        self.try_each("list the tenants", |address| self.client.tenants(address)).await
     }
 
     /// # Errors
     /// [`Error::Member`]
-    pub async fn put(&self, name: &str, config: &TenantConfig, _: Confirmed) -> Result<TenantStatus, Error> {
-        self.ask("put the tenant", |address| self.client.put_tenant(address, name, config))
+    pub async fn put(&self, name: &str, config: &TenantConfig, _: Confirmation) -> Result<TenantStatus, Error> {
+        self.try_each("put the tenant", |address| self.client.put_tenant(address, name, config))
             .await
     }
 
@@ -92,9 +92,9 @@ impl Members {
     ///
     /// # Errors
     /// [`Error::Member`]
-    pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmed) -> Result<(), Error> {
+    pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let release = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Release);
-        self.ask("release the tenant", release).await?;
+        self.try_each("release the tenant", release).await?;
         tracing::info!(tenant = config.owner, name, "released: its Tenant is gone, its data stays");
         Ok(())
     }
@@ -103,9 +103,9 @@ impl Members {
     ///
     /// # Errors
     /// [`Error::Member`]
-    pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmed) -> Result<(), Error> {
+    pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let delete = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Delete);
-        match self.ask("delete the tenant", delete).await {
+        match self.try_each("delete the tenant", delete).await {
             Ok(()) => tracing::info!(tenant = config.owner, name, "its data is deleted"),
             // Another Tenant has the name by now: this one's data is gone.
             Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => {}
@@ -115,35 +115,35 @@ impl Members {
     }
 
     /// Asks one member after the other until the question is settled. An error holds what the last one said.
-    async fn ask<T, F, A>(&self, what: &str, question: F) -> Result<T, Error>
+    async fn try_each<T, F, A>(&self, action: &str, request: F) -> Result<T, Error>
     where
         F: Fn(SocketAddr) -> A,
         A: Future<Output = Result<T, admin::Error>>,
     {
-        let begun = Instant::now();
-        let mut last = Error::Waits("no pod has an address yet".to_owned());
+        let start = Instant::now();
+        let mut last_error = Error::Pending("no pod has an address yet".to_owned());
         for (pod, address, _) in &self.ports {
-            match question(*address).await {
-                Ok(answer) => return Ok(answer),
+            match request(*address).await {
+                Ok(response) => return Ok(response),
                 Err(error) => {
-                    let is_settled = !error.is_retryable();
-                    last = Error::member(format!("{what} at {pod}"))(error);
-                    if is_settled || begun.elapsed() >= ENOUGH {
-                        return Err(last);
+                    let is_final = !error.is_retryable();
+                    last_error = Error::member(format!("{action} at {pod}"))(error);
+                    if is_final || start.elapsed() >= RETRY_BUDGET {
+                        return Err(last_error);
                     }
                 }
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     /// What each member says of itself, of those that answer in time.
     pub async fn reports(&self) -> Vec<MemberReport> {
-        let answers = self.ports.iter().map(async |(_, address, _)| {
-            let answer = tokio::time::timeout(ANSWER, self.client.members(*address)).await;
-            answer.ok()?.ok()
+        let responses = self.ports.iter().map(async |(_, address, _)| {
+            let response = tokio::time::timeout(REPORT_TIMEOUT, self.client.members(*address)).await;
+            response.ok()?.ok()
         });
-        future::join_all(answers).await.into_iter().flatten().collect()
+        future::join_all(responses).await.into_iter().flatten().collect()
     }
 }
 
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_primary_is_asked_first_and_who_is_not_ready_last() {
+    fn primary_is_tried_first_and_unready_members_last() {
         let port = |pod: &str, ready| (pod.to_owned(), SocketAddr::from(([10, 0, 0, 1], 9443)), ready);
         let mut ports = vec![port("a", false), port("b", true), port("c", true)];
         sort(&mut ports, Some("c"));

@@ -7,21 +7,21 @@ use kube::{Resource, ResourceExt, core::PartialObjectMeta};
 use kvfleet_crds::Tenant;
 
 use crate::{
-    runtime::{key::key, secret_watch::Credentials},
-    tenant::shared::Shared,
+    runtime::{key::key, secret_watch::CredentialsHandler},
+    tenant::shared::SharedState,
 };
 
-impl Credentials for Shared {
+impl CredentialsHandler for SharedState {
     fn listed(&self, namespace: &str) {
         for tenant in self.context.caches.tenants_in(namespace) {
-            self.doubt_secret(&key(&*tenant));
+            self.invalidate_secret(&key(&*tenant));
         }
     }
 
     fn changed(&self, namespace: &str, secret: &PartialObjectMeta<Secret>) {
         let is_owner = |owner: &&OwnerReference| owner.controller == Some(true) && owner.kind == Tenant::kind(&());
         if let Some(owner) = secret.owner_references().iter().find(is_owner) {
-            return self.doubt_secret(&(namespace.to_owned(), owner.name.clone()));
+            return self.invalidate_secret(&(namespace.to_owned(), owner.name.clone()));
         }
         // The edit took its owner away.
         for tenant in self.context.caches.tenants_in(namespace) {
@@ -30,7 +30,7 @@ impl Credentials for Shared {
                 .as_ref()
                 .is_some_and(|status| status.credentials_secret == secret.metadata.name)
             {
-                self.doubt_secret(&key(&*tenant));
+                self.invalidate_secret(&key(&*tenant));
             }
         }
     }

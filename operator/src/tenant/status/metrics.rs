@@ -10,24 +10,24 @@ use std::{
 
 use kvfleet_crds::{
     Tenant,
-    conditions::{ConditionType, Reason, find, holds},
+    conditions::{ConditionType, Reason, find, is_true},
     tenant::Eviction,
 };
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
-use super::figures::{Figure, Figures};
-use crate::{runtime::caches::tenants::cluster_of, tenant::shared::Shared};
+use super::stats::{TenantStats, StatsCache};
+use crate::{runtime::caches::tenants::cluster_of, tenant::shared::SharedState};
 
 /// Name, help and value.
-type Gauge = (&'static str, &'static str, fn(&Figure) -> u64);
+type Gauge = (&'static str, &'static str, fn(&TenantStats) -> u64);
 
 const GAUGES: [Gauge; 5] = [
-    ("kvfleet_tenant_used_bytes", "Storage in use.", |figure| figure.used_bytes),
-    ("kvfleet_tenant_used_keys", "Keys in use.", |figure| figure.used_keys),
-    ("kvfleet_tenant_quota_bytes", "The storage quota.", |figure| figure.quota_bytes),
-    ("kvfleet_tenant_quota_keys", "The key quota.", |figure| figure.quota_keys),
-    ("kvfleet_tenant_limit_requests_per_second", "The rate limit.", |figure| {
-        figure.requests_per_second
+    ("kvfleet_tenant_used_bytes", "Storage in use.", |stats| stats.used_bytes),
+    ("kvfleet_tenant_used_keys", "Keys in use.", |stats| stats.used_keys),
+    ("kvfleet_tenant_quota_bytes", "The storage quota.", |stats| stats.quota_bytes),
+    ("kvfleet_tenant_quota_keys", "The key quota.", |stats| stats.quota_keys),
+    ("kvfleet_tenant_limit_requests_per_second", "The rate limit.", |stats| {
+        stats.requests_per_second
     }),
 ];
 
@@ -57,29 +57,29 @@ fn is_on_hold(tenant: &Tenant) -> bool {
 
 /// Weak, because the registry is a part of what it refers to.
 #[derive(Debug)]
-pub struct TenantMetrics(pub Weak<Shared>);
+pub struct TenantMetrics(pub Weak<SharedState>);
 
 impl Collector for TenantMetrics {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let Some(shared) = self.0.upgrade() else { return Ok(()) };
-        let scopes = shared.context.caches.tenant_scopes();
+        let scopes = shared.context.caches.tenant_caches();
         let tenants: Vec<_> = scopes.iter().flat_map(|tenants| tenants.store.state()).collect();
-        encode(&tenants, &shared.figures, encoder)
+        encode(&tenants, &shared.stats, encoder)
     }
 }
 
-fn encode(tenants: &[Arc<Tenant>], figures: &Figures, mut encoder: DescriptorEncoder) -> fmt::Result {
-    let mut surveyed = Vec::new();
+fn encode(tenants: &[Arc<Tenant>], cache: &StatsCache, mut encoder: DescriptorEncoder) -> fmt::Result {
+    let mut with_stats = Vec::new();
     let help = "1 while the Tenant is Ready for its present generation.";
     let mut family = encoder.encode_descriptor("kvfleet_tenant_ready", help, None, MetricType::Gauge)?;
     for tenant in tenants {
         let status = tenant.status.as_ref();
-        let is_ready = status.is_some_and(|status| holds(&status.conditions, ConditionType::READY, tenant.metadata.generation));
+        let is_ready = status.is_some_and(|status| is_true(&status.conditions, ConditionType::READY, tenant.metadata.generation));
         family.encode_family(&labels(tenant))?.encode_gauge(&i64::from(is_ready))?;
-        surveyed.extend(
-            figures
+        with_stats.extend(
+            cache
                 .get(&cluster_of(tenant), tenant.metadata.uid.as_deref())
-                .map(|figure| (tenant, figure)),
+                .map(|stats| (tenant, stats)),
         );
     }
     for (name, help, matches) in FLAGS {
@@ -90,10 +90,10 @@ fn encode(tenants: &[Arc<Tenant>], figures: &Figures, mut encoder: DescriptorEnc
     }
     for (name, help, value) in GAUGES {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (tenant, figure) in &surveyed {
+        for (tenant, stats) in &with_stats {
             family
                 .encode_family(&labels(tenant))?
-                .encode_gauge(&i64::try_from(value(figure)).unwrap_or(i64::MAX))?;
+                .encode_gauge(&i64::try_from(value(stats)).unwrap_or(i64::MAX))?;
         }
     }
     Ok(())
@@ -115,12 +115,12 @@ mod tests {
     use prometheus_client::{encoding::text, registry::Registry};
 
     use super::*;
-    use crate::tenant::fixtures::{placed, tenant};
+    use crate::tenant::fixtures::{stored_tenant, tenant};
 
     #[derive(Debug)]
-    struct Two;
+    struct TwoTenants;
 
-    impl Collector for Two {
+    impl Collector for TwoTenants {
         fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
             let (acme, mut odd) = (
                 tenant("name: acme, uid: u1", ""),
@@ -130,17 +130,17 @@ mod tests {
                               lastTransitionTime: '2026-01-01T00:00:00Z'}]";
             odd.status = serde_yaml::from_str(hibernated).unwrap();
             odd.spec.cluster_ref.name = "a\"} 1\n".to_owned();
-            let (figures, mut stored) = (Figures::default(), placed());
+            let (cache, mut stored) = (StatsCache::default(), stored_tenant());
             (stored.usage.storage, stored.usage.keys) = (12, 3);
-            figures.replace(&cluster_of(&acme), [("u1".to_owned(), Figure::of(&stored))].into());
-            encode(&[Arc::new(acme), Arc::new(odd)], &figures, encoder)
+            cache.replace(&cluster_of(&acme), [("u1".to_owned(), TenantStats::of(&stored))].into());
+            encode(&[Arc::new(acme), Arc::new(odd)], &cache, encoder)
         }
     }
 
     #[test]
-    fn only_what_was_surveyed_has_figures() {
+    fn only_resynced_tenants_have_usage_metrics() {
         let (mut registry, mut scraped) = (Registry::default(), String::new());
-        registry.register_collector(Box::new(Two));
+        registry.register_collector(Box::new(TwoTenants));
         text::encode(&mut scraped, &registry).unwrap();
         let scraped = scraped.replace(r#"{namespace="apps",name="acme",cluster="prod"}"#, "");
         let lines: Vec<_> = scraped.lines().filter_map(|line| line.strip_prefix("kvfleet_tenant_")).collect();

@@ -1,6 +1,6 @@
 //! What came of one look at a Tenant, for status to tell.
 //!
-//! In: the steps. Out: an [`Outcome`]. Absent: the words for people.
+//! In: the steps. Out: an [`ApplyOutcome`]. Absent: the words for people.
 
 use std::time::Duration;
 
@@ -9,39 +9,39 @@ use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
 
 use crate::{
     error::{Error, chain},
-    tenant::{names::Names, validate::rejection::Rejection},
+    tenant::{names::TenantNames, validate::rejection::TenantRejection},
 };
 
 /// What came of the steps before status.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct ApplyOutcome {
     /// What status tells.
-    pub report: Report,
+    pub report: StatusReport,
     /// Whether a quota was just set below what is in use.
     pub over_quota: bool,
     /// Whether a rotation is due that the members cannot carry out.
     pub is_rotation_postponed: bool,
     /// What stopped a step.
-    pub trouble: Option<Error>,
+    pub failure: Option<Error>,
 }
 
 /// What status tells.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct StatusReport {
     /// Whether the cluster takes the tenant.
     pub acceptance: Acceptance,
     /// The tenant as the log has it for this very Tenant, perhaps with an earlier generation.
-    pub placed: Option<Box<placed::TenantStatus>>,
+    pub stored: Option<Box<placed::TenantStatus>>,
     /// The shard whose log that is.
     pub shard: u32,
     /// Whether `placed` is this generation, and which members do not enforce it yet.
-    pub progress: Progress,
+    pub progress: ConfigProgress,
     /// How the Secret stands.
     pub credentials: CredentialsState,
     /// The token that this look found in the Secret, or wrote there.
     pub token: Option<CredentialsStatus>,
     /// When a step wants another look, for work that the conditions do not show.
-    pub again: Option<Duration>,
+    pub requeue: Option<Duration>,
 }
 
 /// Whether the cluster takes the tenant.
@@ -50,7 +50,7 @@ pub enum Acceptance {
     /// It does.
     Accepted,
     /// It does not.
-    Rejected(Rejection),
+    Rejected(TenantRejection),
     /// It cannot be asked, and why.
     Unknown(String),
     /// It is paused: nothing is asked of it.
@@ -58,18 +58,18 @@ pub enum Acceptance {
     /// The cluster's members are stopped on purpose.
     Hibernated,
     /// It may, but something stopped the way there, and what.
-    Refused(String),
+    Failed(String),
 }
 
 /// How far this generation has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum ConfigProgress {
     /// It is in force on every member.
-    InForce,
+    Enforced,
     /// It is in the log; these members do not enforce it yet.
-    Behind(Vec<String>),
+    Lagging(Vec<String>),
     /// It is not in the log, or cannot be.
-    NotPlaced,
+    NotStored,
 }
 
 /// How the Secret stands.
@@ -84,38 +84,38 @@ pub enum CredentialsState {
     /// A Secret of this name belongs to another owner.
     NotOwned(String),
     /// It could not be written, and why.
-    Refused(String),
+    Failed(String),
 }
 
-impl Outcome {
+impl ApplyOutcome {
     /// Of a Tenant that is not placed, or not in its present generation.
-    pub fn new(acceptance: Acceptance, placed: Option<Box<placed::TenantStatus>>, tenant: &Tenant, names: &Names) -> Self {
-        Outcome {
-            report: Report {
+    pub fn new(acceptance: Acceptance, stored: Option<Box<placed::TenantStatus>>, tenant: &Tenant, names: &TenantNames) -> Self {
+        ApplyOutcome {
+            report: StatusReport {
                 acceptance,
-                placed,
+                stored,
                 shard: 0,
-                progress: Progress::NotPlaced,
-                credentials: keep_credentials(tenant, names),
+                progress: ConfigProgress::NotStored,
+                credentials: previous_credentials(tenant, names),
                 token: None,
-                again: None,
+                requeue: None,
             },
             is_rotation_postponed: false,
             over_quota: false,
-            trouble: None,
+            failure: None,
         }
     }
 
     /// Something stopped the way into the cluster's log.
-    pub fn stopped(error: Error, tenant: &Tenant, names: &Names) -> Self {
-        let mut outcome = Outcome::new(Acceptance::Refused(chain(&error)), None, tenant, names);
-        outcome.trouble = Some(error);
+    pub fn failed(error: Error, tenant: &Tenant, names: &TenantNames) -> Self {
+        let mut outcome = ApplyOutcome::new(Acceptance::Failed(chain(&error)), None, tenant, names);
+        outcome.failure = Some(error);
         outcome
     }
 }
 
 /// Nothing is known of the Secret while the cluster cannot be asked: what was written is still what it should be.
-fn keep_credentials(tenant: &Tenant, names: &Names) -> CredentialsState {
+fn previous_credentials(tenant: &Tenant, names: &TenantNames) -> CredentialsState {
     let written = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_ref());
     if written == Some(&names.secret) {
         CredentialsState::Written

@@ -1,10 +1,10 @@
 use kvfleet_api::usage::Used;
-use kvfleet_crds::conditions::holds;
+use kvfleet_crds::conditions::is_true;
 
 use super::*;
 use crate::tenant::fixtures;
 
-fn at(text: &str) -> Time {
+fn time(text: &str) -> Time {
     Time(text.parse().unwrap())
 }
 
@@ -14,32 +14,32 @@ fn tenant(status: Option<TenantStatus>) -> Tenant {
     tenant
 }
 
-fn told(tenant: &Tenant, report: &Report, now: &Time) -> TenantStatus {
-    status(tenant, &Names::of(tenant), report, now)
+fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantStatus {
+    status(tenant, &TenantNames::of(tenant), report, now)
 }
 
-fn placed(storage: u64, keys: u64) -> Box<placed::TenantStatus> {
-    let mut placed = fixtures::placed();
-    let limits = &mut placed.config.limits;
+fn with_usage(storage: u64, keys: u64) -> Box<placed::TenantStatus> {
+    let mut stored = fixtures::stored_tenant();
+    let limits = &mut stored.config.limits;
     (limits.quota_storage, limits.quota_keys) = (1_000, 10);
-    placed.usage = Used { storage, keys };
-    Box::new(placed)
+    stored.usage = Used { storage, keys };
+    Box::new(stored)
 }
 
-fn good() -> Report {
-    Report {
+fn ready_report() -> StatusReport {
+    StatusReport {
         acceptance: Acceptance::Accepted,
-        placed: Some(placed(127, 4)),
-        progress: Progress::InForce,
+        stored: Some(with_usage(127, 4)),
+        progress: ConfigProgress::Enforced,
         credentials: CredentialsState::Written,
         token: None,
         shard: 0,
-        again: None,
+        requeue: None,
     }
 }
 
 fn rejected(reason: Reason) -> Acceptance {
-    Acceptance::Rejected(Rejection {
+    Acceptance::Rejected(TenantRejection {
         reason,
         message: "why".to_owned(),
     })
@@ -47,107 +47,107 @@ fn rejected(reason: Reason) -> Acceptance {
 
 /// Acceptance, progress and credentials, and what Ready says then. Accepted and CredentialsReady say what stands beside theirs.
 #[test]
-fn conditions_follow_from_what_was_found() {
-    let why = || "why".to_owned();
-    let yes = (Acceptance::Accepted, "True Accepted");
-    let unknown = (Acceptance::Unknown(why()), "Unknown ClusterUnavailable");
+fn conditions_reflect_the_report() {
+    let cause = || "why".to_owned();
+    let accepted = (Acceptance::Accepted, "True Accepted");
+    let unknown = (Acceptance::Unknown(cause()), "Unknown ClusterUnavailable");
     let paused = (Acceptance::Paused, "Unknown ClusterPaused");
-    let refused = (Acceptance::Refused(why()), "Unknown ApplyFailed");
+    let failed = (Acceptance::Failed(cause()), "Unknown ApplyFailed");
     let without_cluster = (rejected(Reason::CLUSTER_NOT_FOUND), "False ClusterNotFound");
     let above_ceiling = (rejected(Reason::EXCEEDS_CEILING), "False ExceedsCeiling");
     let name_taken = (rejected(Reason::TENANT_NAME_TAKEN), "False TenantNameTaken");
-    let behind = Progress::Behind(vec!["prod-s0-1".to_owned(), "prod-s0-2".to_owned()]);
+    let lagging = ConfigProgress::Lagging(vec!["prod-s0-1".to_owned(), "prod-s0-2".to_owned()]);
     let written = (CredentialsState::Written, "True CredentialsWritten");
-    let pending = (CredentialsState::Pending(why()), "False CredentialsPending");
-    let foreign = (CredentialsState::NotOwned(why()), "False SecretNotOwned");
-    let unwritten = (CredentialsState::Refused(why()), "False ApplyFailed");
+    let pending = (CredentialsState::Pending(cause()), "False CredentialsPending");
+    let foreign = (CredentialsState::NotOwned(cause()), "False SecretNotOwned");
+    let unwritten = (CredentialsState::Failed(cause()), "False ApplyFailed");
     for (acceptance, progress, credentials, ready) in [
-        (&yes, Progress::InForce, &written, "True Ready"),
-        (&yes, behind, &written, "False Applying"),
-        (&yes, Progress::NotPlaced, &written, "False Applying"),
-        (&yes, Progress::InForce, &pending, "False CredentialsPending"),
-        (&yes, Progress::InForce, &foreign, "False SecretNotOwned"),
-        (&yes, Progress::InForce, &unwritten, "False ApplyFailed"),
-        (&unknown, Progress::NotPlaced, &written, "False ClusterUnavailable"),
-        (&paused, Progress::NotPlaced, &written, "False ClusterPaused"),
-        (&refused, Progress::NotPlaced, &written, "False ApplyFailed"),
-        (&without_cluster, Progress::NotPlaced, &pending, "False ClusterNotFound"),
-        (&above_ceiling, Progress::NotPlaced, &written, "False ExceedsCeiling"),
-        (&name_taken, Progress::NotPlaced, &pending, "False TenantNameTaken"),
+        (&accepted, ConfigProgress::Enforced, &written, "True Ready"),
+        (&accepted, lagging, &written, "False Applying"),
+        (&accepted, ConfigProgress::NotStored, &written, "False Applying"),
+        (&accepted, ConfigProgress::Enforced, &pending, "False CredentialsPending"),
+        (&accepted, ConfigProgress::Enforced, &foreign, "False SecretNotOwned"),
+        (&accepted, ConfigProgress::Enforced, &unwritten, "False ApplyFailed"),
+        (&unknown, ConfigProgress::NotStored, &written, "False ClusterUnavailable"),
+        (&paused, ConfigProgress::NotStored, &written, "False ClusterPaused"),
+        (&failed, ConfigProgress::NotStored, &written, "False ApplyFailed"),
+        (&without_cluster, ConfigProgress::NotStored, &pending, "False ClusterNotFound"),
+        (&above_ceiling, ConfigProgress::NotStored, &written, "False ExceedsCeiling"),
+        (&name_taken, ConfigProgress::NotStored, &pending, "False TenantNameTaken"),
     ] {
-        let report = Report {
+        let report = StatusReport {
             acceptance: acceptance.0.clone(),
             progress,
             credentials: credentials.0.clone(),
-            ..good()
+            ..ready_report()
         };
-        let status = told(&tenant(None), &report, &at("2026-01-01T00:00:00Z"));
-        let said: Vec<String> = status
+        let status = build_status(&tenant(None), &report, &time("2026-01-01T00:00:00Z"));
+        let actual: Vec<String> = status
             .conditions
             .iter()
             .map(|condition| format!("{} {}", condition.status, condition.reason))
             .collect();
-        assert_eq!(said[..3], [ready, acceptance.1, credentials.1]);
+        assert_eq!(actual[..3], [ready, acceptance.1, credentials.1]);
         assert!(
             status
                 .conditions
                 .iter()
                 .all(|condition| condition.observed_generation == Some(3) && !condition.message.is_empty())
         );
-        assert_eq!(holds(&status.conditions, ConditionType::READY, Some(3)), ready == "True Ready");
+        assert_eq!(is_true(&status.conditions, ConditionType::READY, Some(3)), ready == "True Ready");
     }
 }
 
 #[test]
-fn a_member_that_is_behind_is_named() {
-    let report = Report {
-        progress: Progress::Behind(vec!["prod-s0-1".to_owned()]),
-        ..good()
+fn lagging_member_is_named() {
+    let report = StatusReport {
+        progress: ConfigProgress::Lagging(vec!["prod-s0-1".to_owned()]),
+        ..ready_report()
     };
-    let status = told(&tenant(None), &report, &at("2026-01-01T00:00:00Z"));
+    let status = build_status(&tenant(None), &report, &time("2026-01-01T00:00:00Z"));
     assert!(status.conditions[0].message.contains("prod-s0-1"));
     assert_eq!(status.applied_revision, None, "not every member enforces it");
 }
 
 #[test]
 fn the_whole_status_of_a_tenant_that_is_ready() {
-    insta::assert_yaml_snapshot!(told(&tenant(None), &good(), &at("2026-01-01T00:00:00Z")));
+    insta::assert_yaml_snapshot!(build_status(&tenant(None), &ready_report(), &time("2026-01-01T00:00:00Z")));
 }
 
 #[test]
-fn the_same_again_is_the_same_status() {
-    let first = told(&tenant(None), &good(), &at("2026-01-01T00:00:00Z"));
-    let second = told(&tenant(Some(first.clone())), &good(), &at("2026-01-02T00:00:00Z"));
+fn same_report_gives_the_same_status() {
+    let first = build_status(&tenant(None), &ready_report(), &time("2026-01-01T00:00:00Z"));
+    let second = build_status(&tenant(Some(first.clone())), &ready_report(), &time("2026-01-02T00:00:00Z"));
     assert_eq!(first, second);
 }
 
 #[test]
-fn a_cluster_that_fails_in_many_ways_is_one_status() {
-    let unreachable = |why: &str| Report {
-        acceptance: Acceptance::Unknown(why.to_owned()),
-        placed: None,
-        progress: Progress::NotPlaced,
-        ..good()
+fn varying_cluster_errors_do_not_change_status() {
+    let unreachable = |cause: &str| StatusReport {
+        acceptance: Acceptance::Unknown(cause.to_owned()),
+        stored: None,
+        progress: ConfigProgress::NotStored,
+        ..ready_report()
     };
-    let first = told(&tenant(None), &unreachable("refused"), &at("2026-01-01T00:00:00Z"));
-    let second = told(&tenant(Some(first.clone())), &unreachable("timed out"), &at("2026-01-02T00:00:00Z"));
+    let first = build_status(&tenant(None), &unreachable("refused"), &time("2026-01-01T00:00:00Z"));
+    let second = build_status(&tenant(Some(first.clone())), &unreachable("timed out"), &time("2026-01-02T00:00:00Z"));
     assert_eq!(first, second);
 }
 
 #[test]
-fn usage_that_moves_every_second_is_written_every_thirty() {
-    let (begun, mut notes, mut status, mut writes) = (Instant::now(), Notes::default(), TenantStatus::default(), Vec::new());
+fn usage_is_written_at_most_every_thirty_seconds() {
+    let (start, mut state, mut status, mut writes) = (Instant::now(), ReconcileState::default(), TenantStatus::default(), Vec::new());
     for second in 0..90 {
-        let now = begun + Duration::from_secs(second);
-        let report = Report {
-            placed: Some(placed(second * 10, 1)),
-            ..good()
+        let now = start + Duration::from_secs(second);
+        let report = StatusReport {
+            stored: Some(with_usage(second * 10, 1)),
+            ..ready_report()
         };
-        let mut new = told(&tenant(Some(status.clone())), &report, &at("2026-01-01T00:00:00Z"));
-        let again = hold_usage(&status, &mut new, &notes, now);
-        assert_eq!(again.is_some(), new == status, "what is held back is written later");
+        let mut new = build_status(&tenant(Some(status.clone())), &report, &time("2026-01-01T00:00:00Z"));
+        let requeue = throttle_usage(&status, &mut new, &state, now);
+        assert_eq!(requeue.is_some(), new == status, "what is held back is written later");
         if new != status {
-            (status, notes.usage_written) = (new, Some(now));
+            (status, state.usage_written) = (new, Some(now));
             writes.push(second);
         }
     }
@@ -155,11 +155,11 @@ fn usage_that_moves_every_second_is_written_every_thirty() {
 }
 
 #[test]
-fn a_tenant_without_consent_is_told_nothing_of_the_cluster() {
-    let now = at("2026-01-01T00:00:00Z");
-    let ready = tenant(Some(told(&tenant(None), &good(), &now)));
-    let outcome = Outcome::new(rejected(Reason::NAMESPACE_NOT_ALLOWED), None, &ready, &Names::of(&ready));
-    let status = told(&ready, &outcome.report, &now);
+fn status_hides_the_cluster_from_a_tenant_without_consent() {
+    let now = time("2026-01-01T00:00:00Z");
+    let ready = tenant(Some(build_status(&tenant(None), &ready_report(), &now)));
+    let outcome = ApplyOutcome::new(rejected(Reason::NAMESPACE_NOT_ALLOWED), None, &ready, &TenantNames::of(&ready));
+    let status = build_status(&ready, &outcome.report, &now);
     assert_eq!(
         (status.endpoint, status.applied_revision, status.quota, status.usage),
         (None, None, None, None)
@@ -167,10 +167,10 @@ fn a_tenant_without_consent_is_told_nothing_of_the_cluster() {
 }
 
 #[test]
-fn usage_moves_in_steps_of_a_hundredth_of_the_quota() {
-    let first = told(&tenant(None), &good(), &at("2026-01-01T00:00:00Z"));
+fn usage_changes_in_steps_of_one_percent() {
+    let first = build_status(&tenant(None), &ready_report(), &time("2026-01-01T00:00:00Z"));
     let ready = tenant(Some(first));
-    for (storage, keys, moved) in [
+    for (storage, keys, changed) in [
         (127, 4, false),
         (120, 4, false),
         (129, 4, false),
@@ -178,27 +178,27 @@ fn usage_moves_in_steps_of_a_hundredth_of_the_quota() {
         (119, 4, true),
         (127, 5, true),
     ] {
-        assert_eq!(has_usage_moved(&ready, &placed(storage, keys)), moved, "{storage} {keys}");
+        assert_eq!(has_usage_changed(&ready, &with_usage(storage, keys)), changed, "{storage} {keys}");
     }
 }
 
 #[test]
-fn only_what_a_person_should_know_is_an_event() {
-    let now = at("2026-01-01T00:00:00Z");
-    let of = |report: &Report| told(&tenant(None), report, &now);
-    let ready = of(&good());
-    let applying = of(&Report {
-        progress: Progress::NotPlaced,
-        ..good()
+fn only_ready_and_actionable_states_emit_events() {
+    let now = time("2026-01-01T00:00:00Z");
+    let of = |report: &StatusReport| build_status(&tenant(None), report, &now);
+    let ready = of(&ready_report());
+    let applying = of(&StatusReport {
+        progress: ConfigProgress::NotStored,
+        ..ready_report()
     });
-    let refused = of(&Report {
+    let over_ceiling = of(&StatusReport {
         acceptance: rejected(Reason::EXCEEDS_CEILING),
-        ..good()
+        ..ready_report()
     });
     let reason = |old: &TenantStatus, new: &TenantStatus| event(old, new).map(|(_, reason, _)| reason);
     assert_eq!(reason(&TenantStatus::default(), &ready).as_deref(), Some("Ready"));
     assert_eq!(reason(&ready, &ready), None);
     assert_eq!(reason(&ready, &applying), None);
-    assert_eq!(reason(&ready, &refused).as_deref(), Some("ExceedsCeiling"));
-    assert_eq!(reason(&refused, &refused), None);
+    assert_eq!(reason(&ready, &over_ceiling).as_deref(), Some("ExceedsCeiling"));
+    assert_eq!(reason(&over_ceiling, &over_ceiling), None);
 }

@@ -39,8 +39,8 @@ mod tests {
         ] {
             let event = event(&status(old), &status(new), "keys");
             assert_eq!(event.as_ref().map(|event| event.0), expected.map(|expected| expected.0));
-            if let Some(((_, note), (_, words))) = event.zip(expected) {
-                assert!(note.contains(words) && note.contains("Secret keys"), "{note}");
+            if let Some(((_, note), (_, fragment))) = event.zip(expected) {
+                assert!(note.contains(fragment) && note.contains("Secret keys"), "{note}");
             }
         }
     }

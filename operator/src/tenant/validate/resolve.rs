@@ -14,7 +14,7 @@ use kvfleet_crds::{
     tenant::{self, TenantPolicy},
 };
 
-use super::rejection::Rejection;
+use super::rejection::TenantRejection;
 
 /// A value as a number and as a person wrote it.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ struct Field {
 ///
 /// # Errors
 /// [`Reason::EXCEEDS_CEILING`] with the field and the ceiling; [`Reason::INVALID_SPEC`] for a text that the schema should have refused.
-pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Rejection> {
+pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, TenantRejection> {
     let own = TenantPolicy {
         quota: spec.quota.clone(),
         limits: spec.limits.clone(),
@@ -71,7 +71,7 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Rej
         rate_limit: RateLimit {
             requests_per_second,
             burst: burst.resolve(bounds::burst(requests_per_second))?,
-            bytes_per_second: size("rateLimit.bytesPerSecond", |policy| &policy.rate_limit.bytes_per_second)?.resolve_open()?,
+            bytes_per_second: size("rateLimit.bytesPerSecond", |policy| &policy.rate_limit.bytes_per_second)?.resolve_optional()?,
         },
         eviction: match spec.eviction {
             tenant::Eviction::Reject => Eviction::Reject,
@@ -90,14 +90,14 @@ pub fn access(spec: &TenantSpec) -> Access {
 }
 
 /// The default and the longest life. None means without an end, which is above every ceiling.
-fn ttl(policies: [&TenantPolicy; 3]) -> Result<(Option<u64>, Option<u64>), Rejection> {
-    let longest = Field::of("ttl.max", policies, |policy| duration("ttl.max", &policy.ttl.max))?;
+fn ttl(policies: [&TenantPolicy; 3]) -> Result<(Option<u64>, Option<u64>), TenantRejection> {
+    let max = Field::of("ttl.max", policies, |policy| duration("ttl.max", &policy.ttl.max))?;
     let default = Field::of("ttl.default", policies, |policy| duration("ttl.default", &policy.ttl.default))?;
-    let max_ms = longest.resolve_open()?;
-    let default_ms = default.resolve_open()?;
+    let max_ms = max.resolve_optional()?;
+    let default_ms = default.resolve_optional()?;
     match (default_ms, max_ms, &default.own) {
         // The schema has compared the two where the Tenant gives both; here the longest life is the cluster's.
-        (Some(default_ms), Some(max_ms), Some(own)) if default_ms > max_ms => Err(Rejection {
+        (Some(default_ms), Some(max_ms), Some(own)) if default_ms > max_ms => Err(TenantRejection {
             reason: Reason::EXCEEDS_CEILING,
             message: format!(
                 "ttl.default is {}, and the cluster lets records of this Tenant live for at most {max_ms}ms (tenancy.ceilings.ttl.max or \
@@ -115,8 +115,8 @@ impl Field {
     fn of(
         path: &'static str,
         policies: [&TenantPolicy; 3],
-        read: impl Fn(&TenantPolicy) -> Result<Option<Value>, Rejection>,
-    ) -> Result<Self, Rejection> {
+        read: impl Fn(&TenantPolicy) -> Result<Option<Value>, TenantRejection>,
+    ) -> Result<Self, TenantRejection> {
         let [own, default, ceiling] = policies.map(read);
         Ok(Field {
             path,
@@ -127,24 +127,24 @@ impl Field {
     }
 
     /// With a built-in default.
-    fn resolve(mut self, built_in: u64) -> Result<u64, Rejection> {
+    fn resolve(mut self, built_in: u64) -> Result<u64, TenantRejection> {
         self.default.get_or_insert_with(|| number(built_in));
-        Ok(self.resolve_open()?.unwrap_or(built_in))
+        Ok(self.resolve_optional()?.unwrap_or(built_in))
     }
 
     /// Without a built-in default: nothing set means no bound.
-    fn resolve_open(&self) -> Result<Option<u64>, Rejection> {
+    fn resolve_optional(&self) -> Result<Option<u64>, TenantRejection> {
         let number = |value: &Option<Value>| value.as_ref().map(|value| value.number);
-        match (self.own()?, number(&self.default), number(&self.ceiling)) {
+        match (self.checked_own()?, number(&self.default), number(&self.ceiling)) {
             (Some(own), _, _) => Ok(Some(own)),
             (None, Some(default), Some(ceiling)) => Ok(Some(default.min(ceiling))),
             (None, default, ceiling) => Ok(default.or(ceiling)),
         }
     }
 
-    fn own(&self) -> Result<Option<u64>, Rejection> {
+    fn checked_own(&self) -> Result<Option<u64>, TenantRejection> {
         match (&self.own, &self.ceiling) {
-            (Some(own), Some(ceiling)) if own.number > ceiling.number => Err(Rejection {
+            (Some(own), Some(ceiling)) if own.number > ceiling.number => Err(TenantRejection {
                 reason: Reason::EXCEEDS_CEILING,
                 message: format!(
                     "{path} is {}, and the cluster allows at most {} (tenancy.ceilings.{path}): lower {path}, or ask the team that runs the \
@@ -166,7 +166,7 @@ fn number(number: u64) -> Value {
     }
 }
 
-fn quantity(path: &'static str, quantity: &Option<Quantity>) -> Result<Option<Value>, Rejection> {
+fn quantity(path: &'static str, quantity: &Option<Quantity>) -> Result<Option<Value>, TenantRejection> {
     let Some(quantity) = quantity else { return Ok(None) };
     let number = quantity.bytes().map_err(|error| invalid(path, &error))?;
     Ok(Some(Value {
@@ -175,7 +175,7 @@ fn quantity(path: &'static str, quantity: &Option<Quantity>) -> Result<Option<Va
     }))
 }
 
-fn duration(path: &'static str, duration: &Option<Duration>) -> Result<Option<Value>, Rejection> {
+fn duration(path: &'static str, duration: &Option<Duration>) -> Result<Option<Value>, TenantRejection> {
     let Some(duration) = duration else { return Ok(None) };
     let length = duration.get().map_err(|error| invalid(path, &error))?;
     let number = u64::try_from(length.as_millis()).unwrap_or(u64::MAX);
@@ -188,8 +188,8 @@ fn duration(path: &'static str, duration: &Option<Duration>) -> Result<Option<Va
     }))
 }
 
-fn invalid(path: &str, problem: &dyn std::fmt::Display) -> Rejection {
-    Rejection {
+fn invalid(path: &str, problem: &dyn std::fmt::Display) -> TenantRejection {
+    TenantRejection {
         reason: Reason::INVALID_SPEC,
         message: format!("{path} of the Tenant, or of the cluster's tenancy: {problem}"),
     }
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn own_fields_come_before_defaults_and_defaults_before_the_built_in_ones() {
+    fn tenant_fields_override_cluster_and_built_in_defaults() {
         let limits = resolve(
             &spec("quota: {storage: 2Gi}, limits: {maxKeyLength: 32}, ttl: {max: 2h}, access: ReadOnly, eviction: LeastRecentlyUsed"),
             &tenancy(
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_brings_its_burst_unless_somebody_names_one() {
+    fn burst_is_derived_from_the_rate_unless_set() {
         let rate = |own: &str, cluster: &str| resolve(&spec(own), &tenancy(cluster)).unwrap().rate_limit;
         let limit = |requests_per_second, burst, bytes_per_second| RateLimit {
             requests_per_second,
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_above_its_ceiling_counts_as_the_ceiling() {
+    fn default_is_clamped_to_its_ceiling() {
         let limits = resolve(
             &spec(""),
             &tenancy(
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_tenant_asks_for_above_a_ceiling_is_refused_by_name() {
+    fn value_above_a_ceiling_is_rejected_with_its_field_name() {
         for (own, ceilings, field, ceiling) in [
             (
                 "quota: {storage: 2Gi}",

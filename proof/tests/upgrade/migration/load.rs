@@ -30,12 +30,12 @@ type Acknowledged = BTreeMap<(&'static str, String), Option<(Vec<u8>, u64)>>;
 struct Progress {
     stopping: AtomicBool,
     writes: AtomicU64,
-    quota_refusals: AtomicU64,
+    quota_rejections: AtomicU64,
     /// Writes of `tight` after its first refusal, for which records have expired.
     after_expiry: AtomicU64,
 }
 
-pub struct Load {
+pub struct MigrationLoad {
     /// By tenant and member, with the tokens that release 0.1.0 wrote.
     clients: BTreeMap<(&'static str, usize), Client>,
     /// The member that takes the writes.
@@ -46,12 +46,12 @@ pub struct Load {
     has_deleted_tenant: bool,
 }
 
-impl Load {
-    pub async fn start(fleet: &Fleet, target: usize) -> Result<Load> {
+impl MigrationLoad {
+    pub async fn start(fleet: &Fleet, target: usize) -> Result<MigrationLoad> {
         let mut clients = BTreeMap::new();
         for tenant in [TENANT, "tight", "doomed"] {
             for number in 0..fleet.size() {
-                clients.insert((tenant, number), fleet.client_of(tenant, number, REQUEST_TIMEOUT).await?);
+                clients.insert((tenant, number), fleet.tenant_client(tenant, number, REQUEST_TIMEOUT).await?);
             }
         }
         let (progress, mut writers) = (Arc::<Progress>::default(), JoinSet::new());
@@ -59,7 +59,7 @@ impl Load {
             writers.spawn(write(fleet.client(target, REQUEST_TIMEOUT)?, writer, Arc::clone(&progress)));
         }
         writers.spawn(write_at_quota(clients[&("tight", target)].clone(), Arc::clone(&progress)));
-        Ok(Load {
+        Ok(MigrationLoad {
             clients,
             target,
             progress,
@@ -72,8 +72,8 @@ impl Load {
     /// Waits until about this many more writes are acknowledged. The timeout applies to each hundred.
     pub async fn wait_for_writes(&self, count: u64) -> Result<()> {
         let written = || self.progress.writes.load(Relaxed);
-        for wanted in (written()..=written() + count).step_by(100) {
-            wait::until(TIMEOUT, async || (written() >= wanted).then_some(()).context("too few writes")).await?;
+        for target in (written()..=written() + count).step_by(100) {
+            wait::until(TIMEOUT, async || (written() >= target).then_some(()).context("too few writes")).await?;
         }
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Load {
         Ok(())
     }
 
-    /// Writes one more record, which [`Load::check`] then expects.
+    /// Writes one more record, which [`MigrationLoad::check`] then expects.
     pub async fn add(&mut self, key: &str) -> Result<()> {
         let revision = self.put_until_acknowledged(TENANT, key, key.into()).await?;
         self.acknowledged.insert((TENANT, key.to_owned()), Some((key.into(), revision)));
@@ -130,7 +130,7 @@ impl Load {
     /// Checks that each of these members has every acknowledged write, and that exactly the tokens of existing tenants work.
     pub async fn check(&self, fleet: &mut Fleet, members: impl IntoIterator<Item = usize>) -> Result<()> {
         for number in members {
-            fleet.ready(number).await?;
+            fleet.wait_ready(number).await?;
             let mut found = BTreeMap::new();
             for tenant in [TENANT, "tight"] {
                 let records = wait::until(TIMEOUT, async || records(&self.clients[&(tenant, number)]).await).await?;
@@ -146,8 +146,8 @@ impl Load {
                 );
             }
             let doomed = self.clients[&("doomed", number)].get("0").await;
-            let is_refused = matches!(&doomed, Err(Error::Refused(problem)) if matches!(problem.status, 401 | 403));
-            ensure!(is_refused == self.has_deleted_tenant, "member {number}: {doomed:?}");
+            let is_rejected = matches!(&doomed, Err(Error::Refused(problem)) if matches!(problem.status, 401 | 403));
+            ensure!(is_rejected == self.has_deleted_tenant, "member {number}: {doomed:?}");
         }
         Ok(())
     }
@@ -191,7 +191,7 @@ async fn write(client: Client, writer: usize, progress: Arc<Progress>) -> Acknow
             };
             last = outcome.ok();
             if last.is_none() {
-                tokio::time::sleep(wait::PAUSE).await;
+                tokio::time::sleep(wait::POLL_INTERVAL).await;
                 break;
             }
             progress.writes.fetch_add(1, Relaxed);
@@ -205,25 +205,25 @@ async fn write(client: Client, writer: usize, progress: Arc<Progress>) -> Acknow
 async fn write_at_quota(client: Client, progress: Arc<Progress>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
     for number in (0_u64..).take_while(|_| !progress.stopping.load(Relaxed)) {
-        let was_full = progress.quota_refusals.load(Relaxed) > 0;
-        let stays = was_full && acknowledged.len() < 5;
+        let was_full = progress.quota_rejections.load(Relaxed) > 0;
+        let is_permanent = was_full && acknowledged.len() < 5;
         // The TTL grows until the quota is reached, because a slow writer would never have enough records at once.
         let ttl_ms = if was_full { 1_000 } else { 1_000 + 250 * number };
         let options = PutOptions {
-            ttl: (!stays).then_some(Duration::from_millis(ttl_ms)),
+            ttl: (!is_permanent).then_some(Duration::from_millis(ttl_ms)),
             ..PutOptions::default()
         };
         let key = number.to_string();
         match client.put(&key, "value", &options).await {
-            Ok(written) if stays => {
+            Ok(written) if is_permanent => {
                 acknowledged.insert(("tight", key), Some(("value".into(), written.revision)));
                 progress.after_expiry.fetch_add(1, Relaxed);
             }
             Ok(_) => {}
             Err(error) => {
                 let is_quota = matches!(error, Error::Refused(problem) if problem.code == Code::KeyCountExceeded);
-                progress.quota_refusals.fetch_add(is_quota.into(), Relaxed);
-                tokio::time::sleep(wait::PAUSE).await;
+                progress.quota_rejections.fetch_add(is_quota.into(), Relaxed);
+                tokio::time::sleep(wait::POLL_INTERVAL).await;
             }
         }
     }

@@ -8,7 +8,7 @@ use super::scripted::{Server, response};
 use crate::data::{Error, Operation, Patch, PutOptions};
 
 #[tokio::test]
-async fn the_revision_is_read_from_a_tag_that_a_proxy_has_marked_as_compressed() {
+async fn revision_is_parsed_from_weak_or_suffixed_etag() {
     for tag in [r#""6""#, r#"W/"6""#, r#""6-gzip""#, r#"W/"6-zstd""#] {
         let server = Server::start([response(200, &[&format!("etag: {tag}"), "kv-revision: 9"], "one")]).await;
         assert_eq!(server.client().get("a").await.unwrap().unwrap().revision, 6, "{tag}");
@@ -16,7 +16,7 @@ async fn the_revision_is_read_from_a_tag_that_a_proxy_has_marked_as_compressed()
 }
 
 #[tokio::test]
-async fn a_read_without_the_records_revision_fails() {
+async fn read_without_record_revision_fails() {
     // The `KV-Revision` of a read is the member's revision, not the record's.
     for header in ["kv-revision: 9", r#"etag: "5f3a-1c""#, r#"etag: "6-17""#, r#"etag: "0""#] {
         let server = Server::start([response(200, &[header], "one")]).await;
@@ -26,7 +26,7 @@ async fn a_read_without_the_records_revision_fails() {
 }
 
 #[tokio::test]
-async fn a_write_whose_result_was_removed_fails_with_an_unknown_outcome() {
+async fn write_without_result_headers_has_unknown_outcome() {
     let client = Server::start(vec![response(204, &[], ""); 3]).await.client();
     let options = PutOptions::default();
     for error in [
@@ -39,15 +39,15 @@ async fn a_write_whose_result_was_removed_fails_with_an_unknown_outcome() {
 }
 
 #[test]
-fn a_ttl_below_one_millisecond_is_not_sent_as_no_expiry() {
-    for (ttl, sent) in [(Duration::from_micros(100), "1ms"), (Duration::ZERO, "0ms")] {
+fn sub_millisecond_ttl_is_rounded_up() {
+    for (ttl, expected) in [(Duration::from_micros(100), "1ms"), (Duration::ZERO, "0ms")] {
         let operation = serde_json::to_value(Operation::put("a", "1").ttl(ttl)).unwrap();
-        assert_eq!(operation.get("ttl").unwrap(), sent);
+        assert_eq!(operation.get("ttl").unwrap(), expected);
     }
 }
 
 #[tokio::test]
-async fn metadata_is_sent_in_single_headers_to_a_member_that_lacks_kv_metadata() {
+async fn metadata_falls_back_to_separate_headers() {
     let mut unknown = Problem::new(Code::InvalidParameter, "unknown header", "t");
     unknown.pointer = Some("kv-metadata".to_owned());
     let unknown = response(400, &[], &serde_json::to_string(&unknown).unwrap());

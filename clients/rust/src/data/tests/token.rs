@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{
     scripted::{Server, response},
-    transfer::exported,
+    transfer::export_response,
 };
 use crate::data::{ChangesOptions, Client, Error, ExportOptions};
 
@@ -30,12 +30,12 @@ fn tokens(server: &Server) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn every_kind_of_call_reads_the_token_file_again_after_a_401() {
+async fn every_request_type_reloads_token_file_after_401() {
     let changes = json!({"changes": [{"type": "delete", "key": "a", "revision": 2, "time": ""}], "revision": 2});
     let successes = [
         response(204, &["kv-existed: true"], ""),
         response(200, &[], &changes.to_string()),
-        exported(&[], &json!({"end": true, "count": 0})),
+        export_response(&[], &json!({"end": true, "count": 0})),
     ];
     let server = Server::start(successes.into_iter().flat_map(|success| [unauthorized(), success])).await;
     let directory = secret("rotated", &server);
@@ -55,7 +55,7 @@ async fn every_kind_of_call_reads_the_token_file_again_after_a_401() {
 }
 
 #[tokio::test]
-async fn a_token_file_may_have_a_byte_order_mark_or_be_utf16() {
+async fn token_file_may_have_bom_or_be_utf16() {
     let server = Server::start([unauthorized(), response(204, &["kv-existed: true"], "")]).await;
     let directory = secret("encoded", &server);
     fs::write(directory.join("token"), "\u{FEFF}first\r\n").unwrap();
@@ -69,7 +69,7 @@ async fn a_token_file_may_have_a_byte_order_mark_or_be_utf16() {
 }
 
 #[tokio::test]
-async fn an_unchanged_or_missing_token_file_leaves_the_refusal() {
+async fn unchanged_or_missing_token_file_causes_no_retry() {
     let server = Server::start([unauthorized(), unauthorized()]).await;
     let directory = secret("unchanged", &server);
     let client = Client::from_secret(&directory).unwrap();

@@ -7,7 +7,7 @@ use super::scripted::{Server, response};
 use crate::data::{Error, ExportOptions, OnConflict, Operation};
 
 /// An export response with these keys and this last line.
-pub fn exported(keys: &[&str], last: &Value) -> String {
+pub fn export_response(keys: &[&str], last: &Value) -> String {
     let record =
         |key| json!({"key": key, "kind": "string", "value": "x", "revision": 2, "create_revision": 1, "created_at": "", "updated_at": ""});
     let lines = keys.iter().map(record).chain([last.clone()]);
@@ -19,9 +19,9 @@ pub fn exported(keys: &[&str], last: &Value) -> String {
 }
 
 #[tokio::test]
-async fn an_export_with_fewer_records_than_its_count_fails_every_time() {
-    let short = exported(&["a"], &json!({"end": true, "count": 2}));
-    let server = Server::start([short, exported(&[], &json!({"end": true, "count": 0}))]).await;
+async fn export_with_missing_records_keeps_failing() {
+    let short = export_response(&["a"], &json!({"end": true, "count": 2}));
+    let server = Server::start([short, export_response(&[], &json!({"end": true, "count": 0}))]).await;
     let mut export = server.client().export_records(ExportOptions::default());
     export.next().await.unwrap();
     // Resuming after the last key would hide the gap.
@@ -45,7 +45,7 @@ async fn import_requests_end_with_their_count_and_fit_one_mebibyte() {
 }
 
 #[tokio::test]
-async fn an_import_request_that_was_cut_off_fails() {
+async fn truncated_import_request_fails() {
     let server = Server::start([response(200, &[], r#"{"imported":1,"skipped":0,"revision":5,"end_seen":false}"#)]).await;
     let mut import = server.client().import_records(OnConflict::Overwrite);
     import.add_all(["a", "b"].map(|key| Operation::put(key, "x"))).await.unwrap();
@@ -54,9 +54,13 @@ async fn an_import_request_that_was_cut_off_fails() {
 }
 
 #[tokio::test]
-async fn an_export_reconnects_when_its_token_has_expired() {
+async fn export_reconnects_after_token_expiry() {
     let expired = json!({"end": false, "problem": Problem::new(Code::TokenExpired, "expired", "t")});
-    let server = Server::start([exported(&["a"], &expired), exported(&["b"], &json!({"end": true, "count": 1}))]).await;
+    let server = Server::start([
+        export_response(&["a"], &expired),
+        export_response(&["b"], &json!({"end": true, "count": 1})),
+    ])
+    .await;
     let mut export = server.client().export_records(ExportOptions::default());
     for key in ["a", "b"] {
         assert_eq!(export.next().await.unwrap().unwrap().key, key);

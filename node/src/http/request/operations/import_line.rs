@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
-use super::{Sent, Verb, lifetime, plain, texts, there};
+use super::{OpType, RawOperation, parse_expiry, present, string_map, unquote};
 use crate::{
     http::request::expiry,
     protocol::{json::invalid, problem::Failure},
@@ -16,22 +16,22 @@ use crate::{
 /// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other member takes effect or is refused.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct SentRecord<'b> {
+pub(in crate::http) struct ImportLine<'b> {
     key: Option<Cow<'b, str>>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow, default, deserialize_with = "present")]
     value: Option<&'b RawValue>,
     value_base64: Option<String>,
     kind: Option<Cow<'b, str>>,
     content_type: Option<String>,
-    #[serde(default, deserialize_with = "texts")]
+    #[serde(default, deserialize_with = "string_map")]
     meta: Option<BTreeMap<String, String>>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow, default, deserialize_with = "present")]
     ttl: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow, default, deserialize_with = "present")]
     ttl_seconds: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow, default, deserialize_with = "present")]
     expires_at: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "there")]
+    #[serde(borrow, default, deserialize_with = "present")]
     timestamp: Option<&'b RawValue>,
     #[serde(rename = "revision")]
     _revision: Option<u64>,
@@ -46,22 +46,22 @@ pub(in crate::http) struct SentRecord<'b> {
     problem: Option<IgnoredAny>,
 }
 
-impl<'b> SentRecord<'b> {
+impl<'b> ImportLine<'b> {
     /// Whether this is the end line of an export.
     ///
     /// # Errors
     /// When it mixes the members of a record and of an end line, or says that the export broke off.
     pub(in crate::http) fn is_end(&self) -> Result<bool, Failure> {
-        let end_members = [
+        let end_fields = [
             ("/end", self.end.is_some()),
             ("/count", self.count.is_some()),
             ("/start_after", self.start_after.is_some()),
             ("/problem", self.problem.is_some()),
         ];
-        let Some((pointer, _)) = end_members.into_iter().find(|(_, is_present)| *is_present) else {
+        let Some((pointer, _)) = end_fields.into_iter().find(|(_, is_present)| *is_present) else {
             return Ok(false);
         };
-        if self.end.is_none() || self.has_record_members() {
+        if self.end.is_none() || self.has_record_fields() {
             let detail = "this member belongs to the end line of an export, which has `end` and no record; remove it from this line";
             return Err(invalid(pointer, detail));
         }
@@ -72,7 +72,7 @@ impl<'b> SentRecord<'b> {
         Ok(true)
     }
 
-    fn has_record_members(&self) -> bool {
+    fn has_record_fields(&self) -> bool {
         let raw = [self.value, self.ttl, self.ttl_seconds, self.expires_at, self.timestamp];
         let others = [
             self.key.is_some(),
@@ -106,17 +106,17 @@ impl<'b> SentRecord<'b> {
 
     /// The text of `expires_at`.
     pub(in crate::http) fn expires_at(&self) -> Option<String> {
-        not_null(self.expires_at).map(|moment| plain(moment).into_owned())
+        not_null(self.expires_at).map(|expiry| unquote(expiry).into_owned())
     }
 
     /// The write of the record; none when it has expired.
-    pub(in crate::http) fn operation(self, line: &Bytes, now_ms: u64) -> Result<Option<Operation>, Failure> {
-        if self.expires_at.is_some_and(|moment| expiry::has_passed(&plain(moment), now_ms)) {
+    pub(in crate::http) fn into_operation(self, line: &Bytes, now_ms: u64) -> Result<Option<Operation>, Failure> {
+        if self.expires_at.is_some_and(|expiry| expiry::has_passed(&unquote(expiry), now_ms)) {
             return Ok(None);
         }
         let ttl = self.effective_ttl(now_ms)?;
-        let sent = Sent {
-            op: Some(Verb::Put),
+        let raw = RawOperation {
+            op: Some(OpType::Put),
             key: self.key.unwrap_or_default(),
             value: self.value,
             value_base64: self.value_base64,
@@ -134,7 +134,7 @@ impl<'b> SentRecord<'b> {
             end: None,
             timestamp: self.timestamp,
         };
-        sent.operation(line, "", now_ms).map(Some)
+        raw.into_operation(line, "", now_ms).map(Some)
     }
 
     /// The member that acts as `ttl`. In an export `ttl_seconds` is derived from `expires_at`, which therefore wins.
@@ -143,9 +143,9 @@ impl<'b> SentRecord<'b> {
             (Some(_), Some(_), _) => Err(invalid("/ttl_seconds", "give `ttl` or `ttl_seconds`, not both")),
             (None, Some(seconds), None) => {
                 // pandas writes whole numbers with a fraction in a column that has nulls.
-                let whole = seconds.get().strip_suffix(".0");
-                let seconds = whole.and_then(|digits| serde_json::from_str(digits).ok()).or(Some(seconds));
-                lifetime(seconds, None, "", now_ms).map_err(|failure| failure.pointer("/ttl_seconds"))?;
+                let integer = seconds.get().strip_suffix(".0");
+                let seconds = integer.and_then(|digits| serde_json::from_str(digits).ok()).or(Some(seconds));
+                parse_expiry(seconds, None, "", now_ms).map_err(|failure| failure.pointer("/ttl_seconds"))?;
                 Ok(seconds)
             }
             // A `null` in any of them means no expiry.
@@ -155,6 +155,6 @@ impl<'b> SentRecord<'b> {
     }
 }
 
-fn not_null(member: Option<&RawValue>) -> Option<&RawValue> {
-    member.filter(|raw| raw.get() != "null")
+fn not_null(field: Option<&RawValue>) -> Option<&RawValue> {
+    field.filter(|raw| raw.get() != "null")
 }

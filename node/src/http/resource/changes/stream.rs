@@ -13,194 +13,199 @@ use bytes::Bytes;
 use kvfleet_api::record::Consistency;
 use tokio::time::Instant;
 
-use super::{PATIENCE, text};
+use super::{WORK_TIMEOUT, encode};
 use crate::{
-    app::{Counts, Feed, Listing, PageLimits, Principal, Reading},
-    changefeed::Limits,
+    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions},
+    changefeed::ReadLimits,
     http::{
-        port::Port,
-        reply::{
+        port::DataPort,
+        request::context::{RequestContext, authenticate},
+        response::{
             body,
-            change::{self, Form},
+            change::{self, FeedFormat},
         },
-        request::call::{Call, claims},
     },
-    limits::{fair_share::Share, rate::Way},
+    limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
-    state::{Collect, Header, Record, ScanRange},
+    state::{Header, PageSink, Record, ScanRange},
 };
 
-pub(super) const LINES: &str = "application/x-ndjson";
-pub(super) const EVENTS: &str = "text/event-stream";
+pub(super) const NDJSON_TYPE: &str = "application/x-ndjson";
+pub(super) const SSE_TYPE: &str = "text/event-stream";
 
 /// What is written at once.
-pub(super) const PIECE: Limits = Limits {
+pub(super) const CHUNK_LIMITS: ReadLimits = ReadLimits {
     changes: 1_000,
     bytes: 64 << 10,
 };
 /// How often a stream without changes says how far it has come. Proxies close what is silent, and a client that has gone is found.
-const BOOKMARKS: Duration = Duration::from_secs(10);
+const BOOKMARK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Records as they are, before the changes.
-pub(super) struct Records {
+pub(super) struct InitialScan {
     principal: Principal,
     tenant: String,
     range: ScanRange,
 }
 
-impl Records {
+impl InitialScan {
     pub(super) fn new(principal: Principal, tenant: String, prefix: String) -> Self {
         let range = ScanRange {
             prefix: Some(prefix),
             ..ScanRange::default()
         };
-        Records { principal, tenant, range }
+        InitialScan { principal, tenant, range }
     }
 }
 
 /// What comes next.
-enum Next {
-    Records(Box<Records>),
+enum Phase {
+    Records(Box<InitialScan>),
     Bookmark,
     Changes,
-    Nothing,
+    Ended,
 }
 
-struct Stream {
-    port: Arc<Port>,
+struct FeedStream {
+    port: Arc<DataPort>,
     /// The caller's credential, and nothing else.
     headers: HeaderMap,
     trace_id: String,
     feed: Feed,
-    form: Form,
-    next: Next,
+    format: FeedFormat,
+    phase: Phase,
 }
 
 /// The answer.
-pub(super) fn answer(call: &Call, feed: Feed, form: Form, records: Option<Records>) -> Response {
-    let credential = call.headers().get(header::AUTHORIZATION).cloned();
-    let stream = Stream {
-        port: Arc::clone(&call.port),
+pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, records: Option<InitialScan>) -> Response {
+    let credential = ctx.headers().get(header::AUTHORIZATION).cloned();
+    let stream = FeedStream {
+        port: Arc::clone(&ctx.port),
         headers: credential.map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
-        trace_id: call.trace.id().to_owned(),
+        trace_id: ctx.trace.id().to_owned(),
         feed,
-        form,
-        next: records.map_or(Next::Bookmark, |records| Next::Records(Box::new(records))),
+        format,
+        phase: records.map_or(Phase::Bookmark, |records| Phase::Records(Box::new(records))),
     };
-    let pieces = futures::stream::unfold(stream, |mut stream| async {
-        let piece = Box::pin(stream.piece()).await?;
-        Some((Ok::<_, Infallible>(piece), stream))
+    let chunks = futures::stream::unfold(stream, |mut stream| async {
+        let chunk = Box::pin(stream.next_chunk()).await?;
+        Some((Ok::<_, Infallible>(chunk), stream))
     });
-    let content_type = if form == Form::Events { EVENTS } else { LINES };
-    let mut response = body::typed(content_type, Body::from_stream(pieces));
+    let content_type = if format == FeedFormat::Sse { SSE_TYPE } else { NDJSON_TYPE };
+    let mut response = body::with_type(content_type, Body::from_stream(chunks));
     // nginx would collect it.
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
     response.headers_mut().insert(unbuffered.0, unbuffered.1);
     response
 }
 
-impl Stream {
+impl FeedStream {
     /// The next part of the body; none at its end.
-    async fn piece(&mut self) -> Option<Bytes> {
+    async fn next_chunk(&mut self) -> Option<Bytes> {
         // A client that resumed from a revision would never get the remaining initial records.
-        let resume = (!matches!(self.next, Next::Records(_))).then(|| self.feed.through());
-        let made = match std::mem::replace(&mut self.next, Next::Changes) {
-            Next::Records(records) => Box::pin(self.records(*records)).await,
-            Next::Bookmark => Ok(self.bookmark()),
-            Next::Changes => self.changes().await,
-            Next::Nothing => return None,
+        let resume = (!matches!(self.phase, Phase::Records(_))).then(|| self.feed.through());
+        let result = match std::mem::replace(&mut self.phase, Phase::Changes) {
+            Phase::Records(records) => Box::pin(self.records(*records)).await,
+            Phase::Bookmark => Ok(self.bookmark()),
+            Phase::Changes => self.changes().await,
+            Phase::Ended => return None,
         };
-        let spent = made.as_ref().map_or(0, |piece| piece.len() as u64);
-        self.port.app.spend(self.feed.admission().tenant().id, Way::Local, 0, spent);
-        Some(made.unwrap_or_else(|mut failure| {
-            self.next = Next::Nothing;
+        let spent = result.as_ref().map_or(0, |chunk| chunk.len() as u64);
+        self.port
+            .app
+            .charge_bytes(self.feed.admission().tenant().id, RateScope::Local, 0, spent);
+        Some(result.unwrap_or_else(|mut failure| {
+            self.phase = Phase::Ended;
             failure.0.trace_id.clone_from(&self.trace_id);
             let mut end = Vec::new();
-            change::write_end(&mut end, self.form, resume, self.port.app.now_ms(), &failure);
+            change::write_end(&mut end, self.format, resume, self.port.app.now_ms(), &failure);
             end.into()
         }))
     }
 
     fn bookmark(&self) -> Bytes {
         let mut line = Vec::new();
-        change::write_bookmark(&mut line, self.form, self.feed.through(), self.port.app.now_ms());
+        change::write_bookmark(&mut line, self.format, self.feed.through(), self.port.app.now_ms());
         line.into()
     }
 
     async fn changes(&mut self) -> Result<Bytes, Failure> {
-        let handed = self.feed.next(PIECE, Instant::now() + BOOKMARKS, change::length).await?;
+        let batch = self
+            .feed
+            .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, change::max_len)
+            .await?;
         // The token may have expired, or its key may have gone.
-        claims(&self.port.auth, &self.headers)?;
-        if handed.changes.is_empty() {
+        authenticate(&self.port.auth, &self.headers)?;
+        if batch.changes.is_empty() {
             return Ok(self.bookmark());
         }
-        let (lines, share) = Box::pin(text(&self.port.app, &self.feed, self.form, handed)).await?;
-        Ok(body::part(lines, share))
+        let (lines, share) = Box::pin(encode(&self.port.app, &self.feed, self.format, batch)).await?;
+        Ok(body::chunk(lines, share))
     }
 
     /// A page of records; behind the last one, the revision from which on changes come.
-    async fn records(&mut self, mut records: Records) -> Result<Bytes, Failure> {
-        claims(&self.port.auth, &self.headers)?;
-        let form = self.form;
+    async fn records(&mut self, mut records: InitialScan) -> Result<Bytes, Failure> {
+        authenticate(&self.port.auth, &self.headers)?;
+        let format = self.format;
         let limits = PageLimits {
-            items: PIECE.changes,
-            memory: PIECE.bytes,
+            items: CHUNK_LIMITS.changes,
+            memory: CHUNK_LIMITS.bytes,
         };
         // At least what the feed has come to: a view is published before the changes that led to it.
-        let reading = Reading {
+        let options = ReadOptions {
             consistency: Consistency::Any,
             min_revision: None,
-            counts: Counts::Part,
+            count_as: CountAs::Part,
         };
-        let begin = move |now_ms, share| Page {
+        let new_page = move |now_ms, share| InitialPage {
             lines: Vec::new(),
-            form,
+            format,
             now_ms,
             share,
         };
-        let place = (records.tenant.as_str(), records.range.clone());
-        let deadline = Instant::now() + PATIENCE;
+        let target = (records.tenant.as_str(), records.range.clone());
+        let deadline = Instant::now() + WORK_TIMEOUT;
         let listing = self
             .port
             .app
-            .scan(&records.principal, place, limits, reading, deadline, begin)
+            .scan(&records.principal, target, limits, options, deadline, new_page)
             .await?;
-        let Listing { page, next, .. } = listing;
+        let PageResult { page, next, .. } = listing;
         let mut lines = page.lines;
         match next {
-            Some(reached) => {
-                records.range = records.range.after(reached);
-                self.next = Next::Records(Box::new(records));
+            Some(position) => {
+                records.range = records.range.after(position);
+                self.phase = Phase::Records(Box::new(records));
             }
-            None => change::write_bookmark(&mut lines, form, self.feed.through(), self.port.app.now_ms()),
+            None => change::write_bookmark(&mut lines, format, self.feed.through(), self.port.app.now_ms()),
         }
-        Ok(body::part(lines, Some(page.share)))
+        Ok(body::chunk(lines, Some(page.share)))
     }
 }
 
 /// Records as they are read.
-struct Page {
+struct InitialPage {
     lines: Vec<u8>,
-    form: Form,
+    format: FeedFormat,
     now_ms: u64,
     share: Share,
 }
 
-impl Collect for Page {
-    fn takes_values(&self) -> bool {
+impl PageSink for InitialPage {
+    fn needs_values(&self) -> bool {
         true
     }
 
     fn may_fit(&self, header: &Header) -> bool {
-        self.lines.is_empty() || header.value_length() <= PIECE.bytes
+        self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.bytes
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
-        let bytes = self.lines.len() as u64 + change::length_of_record(key, record, self.now_ms);
-        if !(self.lines.is_empty() || bytes <= PIECE.bytes) || !self.share.try_grow(bytes) {
+        let bytes = self.lines.len() as u64 + change::max_record_len(key, record, self.now_ms);
+        if !(self.lines.is_empty() || bytes <= CHUNK_LIMITS.bytes) || !self.share.try_grow(bytes) {
             return false;
         }
-        change::write_record(&mut self.lines, self.form, key, record, self.now_ms);
+        change::write_record(&mut self.lines, self.format, key, record, self.now_ms);
         true
     }
 }

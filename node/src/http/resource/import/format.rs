@@ -5,7 +5,7 @@ use kvfleet_api::Code;
 use serde::{Deserialize, de::IgnoredAny};
 
 use crate::{
-    http::request::{headers, kind, lines::Lines, refuse},
+    http::request::{headers, kind, lines::LineReader, reject},
     protocol::problem::Failure,
 };
 
@@ -98,9 +98,9 @@ pub(super) fn check_media_type(headers: &HeaderMap) -> Result<(), Failure> {
         "text/csv" | "text/tab-separated-values" => Err(Format::Csv.failure(code).pointer("Content-Type")),
         "application/gzip" | "application/x-gzip" | "application/zstd" => {
             let detail = "send a compressed file as application/x-ndjson, with `Content-Encoding: gzip` or `Content-Encoding: zstd`";
-            Err(refuse::pointed(code, "Content-Type", detail))
+            Err(reject::field(code, "Content-Type", detail))
         }
-        _ => Err(refuse::pointed(
+        _ => Err(reject::field(
             code,
             "Content-Type",
             "this call takes application/x-ndjson: one JSON object per line",
@@ -109,21 +109,21 @@ pub(super) fn check_media_type(headers: &HeaderMap) -> Result<(), Failure> {
 }
 
 /// Explains a line that did not parse; none if the parser's own message is the better one. May read ahead.
-pub(super) async fn explain(line: &[u8], lines: &mut Lines<'_>) -> Option<Failure> {
+pub(super) async fn explain(line: &[u8], lines: &mut LineReader<'_>) -> Option<Failure> {
     let line = line.trim_ascii();
     let is_complete = serde_json::from_slice::<IgnoredAny>(line).is_ok();
     let following: &[u8] = if is_complete { &[] } else { lines.peek(SAMPLE_BYTES).await };
-    let format = of_document(line, following).or_else(|| of_line(line, following.trim_ascii_start()))?;
+    let format = detect_document(line, following).or_else(|| detect_line(line, following.trim_ascii_start()))?;
     Some(format.failure(Code::InvalidBody))
 }
 
 /// Explains an overlong line that is a whole document.
 pub(super) fn explain_start(line: &[u8]) -> Option<Failure> {
-    of_document(line, &[]).map(|format| format.failure(Code::InvalidBody))
+    detect_document(line, &[]).map(|format| format.failure(Code::InvalidBody))
 }
 
 /// Detects one document that holds all records, whether or not it is indented.
-fn of_document(line: &[u8], following: &[u8]) -> Option<Format> {
+fn detect_document(line: &[u8], following: &[u8]) -> Option<Format> {
     let sample = line.iter().chain(following).take(SAMPLE_BYTES);
     let compact: String = sample
         .filter(|byte| byte.is_ascii_graphic())
@@ -140,7 +140,7 @@ fn of_document(line: &[u8], following: &[u8]) -> Option<Format> {
     })
 }
 
-fn of_line(line: &[u8], following: &[u8]) -> Option<Format> {
+fn detect_line(line: &[u8], following: &[u8]) -> Option<Format> {
     if !line.starts_with(b"{") {
         let has_columns = !line.contains(&0) && line.iter().any(|byte| b",;\t".contains(byte));
         return Some(if has_columns || line.starts_with(b"sep=") {

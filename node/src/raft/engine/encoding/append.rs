@@ -11,9 +11,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 
 use super::{
-    fields::{Body, Read, Unreadable, required, take_head, take_slice},
+    fields::{RpcBody, WireError, WireResult, required, take_header, take_slice},
     payload::{decode_payload, encode_payload},
-    said::{Answer, Said},
+    reply::{ReplyCodec, RpcReply},
 };
 use crate::{
     peer::LOG_STREAM,
@@ -22,11 +22,11 @@ use crate::{
 
 /// What an entry takes beside its payload.
 const ENTRY_OVERHEAD: usize = 20;
-const HEAD_BYTES: usize = 92;
+const HEADER_BYTES: usize = 92;
 
 /// What a leader tells with its appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct CommitInfo {
     /// The last tick that it has from the follower.
     pub(crate) tick: u64,
     /// Its commit index.
@@ -35,23 +35,23 @@ pub(crate) struct Told {
     pub(crate) age_us: u32,
 }
 
-/// Entries for a follower. Answered by [`Answered`].
-pub(crate) struct AppendCall {
+/// Entries for a follower. Answered by [`AppendResponse`].
+pub(crate) struct AppendRequest {
     /// Calls with the same number form one ordered stream; none stands alone (a heartbeat).
     pub(crate) stream: Option<u64>,
     /// How far the group had come when this was made.
-    pub(crate) told: Option<Told>,
-    /// The index below which no member needs an entry, as far as the sender knows (`upkeep::cut_log`).
-    pub(crate) unneeded: u64,
+    pub(crate) commit: Option<CommitInfo>,
+    /// The index below which no member needs an entry, as far as the sender knows (`maintenance::purge_log`).
+    pub(crate) first_needed: u64,
     pub(crate) request: AppendEntriesRequest<Types>,
 }
 
-impl Body for AppendCall {
+impl RpcBody for AppendRequest {
     fn encode(&self) -> Bytes {
-        let AppendCall {
+        let AppendRequest {
             stream,
-            told,
-            unneeded,
+            commit,
+            first_needed,
             request,
         } = self;
         let AppendEntriesRequest {
@@ -61,25 +61,25 @@ impl Body for AppendCall {
             leader_commit,
         } = request;
         let payloads: usize = entries.iter().map(|entry| ENTRY_OVERHEAD + payload_bytes(entry)).sum();
-        let mut bytes = BytesMut::with_capacity(3 + HEAD_BYTES + payloads);
+        let mut bytes = BytesMut::with_capacity(3 + HEADER_BYTES + payloads);
         bytes.put_u8(if stream.is_some() { LOG_STREAM } else { 0 });
-        bytes.put_u16(u16::try_from(HEAD_BYTES).expect("it is 92"));
+        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("it is 92"));
         bytes.put_u64(stream.unwrap_or(0));
-        let Told { tick, index, age_us } = told.unwrap_or(Told {
+        let CommitInfo { tick, index, age_us } = commit.unwrap_or(CommitInfo {
             tick: 0,
             index: 0,
             age_us: 0,
         });
-        bytes.put_u8(u8::from(told.is_some()));
+        bytes.put_u8(u8::from(commit.is_some()));
         bytes.put_u64(tick);
         bytes.put_u64(index);
         bytes.put_u32(age_us);
-        bytes.put_u64(*unneeded);
+        bytes.put_u64(*first_needed);
         bytes.put_u64(vote.leader_id.term);
         bytes.put_u64(vote.leader_id.voted_for);
         bytes.put_u8(u8::from(vote.committed));
-        put_last(&mut bytes, prev_log_id.as_ref());
-        put_last(&mut bytes, leader_commit.as_ref());
+        put_optional_id(&mut bytes, prev_log_id.as_ref());
+        put_optional_id(&mut bytes, leader_commit.as_ref());
         bytes.put_u32(u32::try_from(entries.len()).expect("a call carries at most 1,024 entries"));
         for Entry { log_id, payload } in entries {
             let payload = encode_payload(payload);
@@ -90,21 +90,21 @@ impl Body for AppendCall {
         bytes.freeze()
     }
 
-    fn decode(mut bytes: Bytes) -> Read<Self> {
-        let streamed = flag(&mut bytes, "stream")?;
-        let mut head = take_head(&mut bytes)?;
-        let number = head.try_get_u64()?;
-        let is_told = flag(&mut head, "commit index")?;
-        let told = Told {
-            tick: head.try_get_u64()?,
-            index: head.try_get_u64()?,
-            age_us: head.try_get_u32()?,
+    fn decode(mut bytes: Bytes) -> WireResult<Self> {
+        let streamed = get_flag(&mut bytes, "stream")?;
+        let mut header = take_header(&mut bytes)?;
+        let stream_id = header.try_get_u64()?;
+        let has_commit = get_flag(&mut header, "commit index")?;
+        let commit = CommitInfo {
+            tick: header.try_get_u64()?,
+            index: header.try_get_u64()?,
+            age_us: header.try_get_u32()?,
         };
-        let unneeded = head.try_get_u64()?;
-        let vote = vote(head.try_get_u64()?, head.try_get_u64()?, flag(&mut head, "vote")?);
-        let prev_log_id = last(&mut head)?;
-        let leader_commit = last(&mut head)?;
-        let count = head.try_get_u32()? as usize;
+        let first_needed = header.try_get_u64()?;
+        let vote = vote(header.try_get_u64()?, header.try_get_u64()?, get_flag(&mut header, "vote")?);
+        let prev_log_id = get_optional_id(&mut header)?;
+        let leader_commit = get_optional_id(&mut header)?;
+        let count = header.try_get_u32()? as usize;
         // The count is only a claim; what is allocated follows the bytes that are there.
         let mut entries = Vec::with_capacity(count.min(bytes.len() / ENTRY_OVERHEAD));
         for _ in 0..count {
@@ -113,10 +113,10 @@ impl Body for AppendCall {
             let payload = decode_payload(take_slice(&mut bytes, length)?)?;
             entries.push(Entry { log_id, payload });
         }
-        Ok(AppendCall {
-            stream: streamed.then_some(number),
-            told: is_told.then_some(told),
-            unneeded,
+        Ok(AppendRequest {
+            stream: streamed.then_some(stream_id),
+            commit: has_commit.then_some(commit),
+            first_needed,
             request: AppendEntriesRequest {
                 vote,
                 prev_log_id,
@@ -139,54 +139,57 @@ fn put_log_id(bytes: &mut BytesMut, id: &LogId) {
     bytes.put_u64(id.index);
 }
 
-fn get_log_id(bytes: &mut Bytes) -> Read<LogId> {
+fn get_log_id(bytes: &mut Bytes) -> WireResult<LogId> {
     Ok(log_id(bytes.try_get_u64()?, bytes.try_get_u64()?))
 }
 
 /// Of one length, whether there is one or not.
-fn put_last(bytes: &mut BytesMut, id: Option<&LogId>) {
+fn put_optional_id(bytes: &mut BytesMut, id: Option<&LogId>) {
     bytes.put_u8(u8::from(id.is_some()));
     put_log_id(bytes, id.unwrap_or(&log_id(0, 0)));
 }
 
-fn last(bytes: &mut Bytes) -> Read<Option<LogId>> {
-    let is_some = flag(bytes, "log id")?;
+fn get_optional_id(bytes: &mut Bytes) -> WireResult<Option<LogId>> {
+    let is_some = get_flag(bytes, "log id")?;
     let id = get_log_id(bytes)?;
     Ok(is_some.then_some(id))
 }
 
-fn flag(bytes: &mut Bytes, field: &'static str) -> Read<bool> {
+fn get_flag(bytes: &mut Bytes, field: &'static str) -> WireResult<bool> {
     match bytes.try_get_u8()? {
         0 => Ok(false),
         1 => Ok(true),
-        value => Err(Unreadable::unknown(field, value)),
+        value => Err(WireError::unknown(field, value)),
     }
 }
 
 /// What a follower did with entries.
-pub(crate) struct Answered {
+pub(crate) struct AppendResponse {
     /// The follower's clock (`read::freshness`).
     pub(crate) tick: u64,
     pub(crate) result: StreamAppendResult<Types>,
 }
 
-impl Answer for Answered {
-    fn say(&self) -> Said {
-        let said = match &self.result {
-            Ok(last) => Said::new(1).at(*last),
-            Err(StreamAppendError::Conflict(at)) => Said::new(2).at(Some(*at)),
-            Err(StreamAppendError::HigherVote(vote)) => Said::new(3).vote(*vote),
+impl ReplyCodec for AppendResponse {
+    fn to_reply(&self) -> RpcReply {
+        let reply = match &self.result {
+            Ok(last) => RpcReply::new(1).log_id(*last),
+            Err(StreamAppendError::Conflict(id)) => RpcReply::new(2).log_id(Some(*id)),
+            Err(StreamAppendError::HigherVote(vote)) => RpcReply::new(3).vote(*vote),
         };
-        said.number(self.tick)
+        reply.number(self.tick)
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        let result = match said.what {
-            1 => Ok(said.at.map(Into::into)),
-            2 => Err(StreamAppendError::Conflict(required("conflict", said.at)?)),
-            3 => Err(StreamAppendError::HigherVote(required("vote", said.vote)?)),
-            _ => return said.unknown("answer to entries"),
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        let result = match reply.kind {
+            1 => Ok(reply.log_id.map(Into::into)),
+            2 => Err(StreamAppendError::Conflict(required("conflict", reply.log_id)?)),
+            3 => Err(StreamAppendError::HigherVote(required("vote", reply.vote)?)),
+            _ => return reply.unknown("answer to entries"),
         };
-        Ok(Answered { tick: said.number, result })
+        Ok(AppendResponse {
+            tick: reply.number,
+            result,
+        })
     }
 }

@@ -7,11 +7,11 @@ use kvfleet_api::error::Outcome;
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 
 use super::{
-    fields::{Body, LogIdField, Read, Refused, Spent, Unreadable, VoteField, put, required, take},
-    said::{Answer, Said},
+    fields::{LogIdField, RpcBody, TenantUsage, Throttled, VoteField, WireError, WireResult, decode_message, encode_message, required},
+    reply::{ReplyCodec, RpcReply},
 };
 use crate::{
-    limits::rate::Over,
+    limits::rate::RateExceeded,
     raft::{
         engine::types::{LogId, Types, Vote},
         error::ProposeError,
@@ -21,7 +21,7 @@ use crate::{
 
 /// A call for a vote, its answer, and the call that hands leadership over.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Ballot {
+struct VoteMessage {
     #[prost(message, optional, tag = "1")]
     vote: Option<VoteField>,
     /// The last entry of the log; none in an empty one.
@@ -29,31 +29,31 @@ struct Ballot {
     last: Option<LogIdField>,
     /// In a call: it is part of a hand-over. In an answer: granted.
     #[prost(bool, tag = "3")]
-    yes: bool,
+    flag: bool,
     /// In a hand-over: the next leader.
     #[prost(fixed64, tag = "4")]
-    to: u64,
+    target: u64,
 }
 
-impl Ballot {
-    fn put(vote: Vote, last: Option<LogId>, yes: bool, to: u64) -> Bytes {
+impl VoteMessage {
+    fn pack(vote: Vote, last: Option<LogId>, flag: bool, target: u64) -> Bytes {
         let (vote, last) = (Some(vote.into()), last.map(Into::into));
-        put(&Ballot { vote, last, yes, to })
+        encode_message(&VoteMessage { vote, last, flag, target })
     }
 
-    fn take(bytes: Bytes) -> Read<(Vote, Option<LogId>, bool, u64)> {
-        let Ballot { vote, last, yes, to } = take(bytes)?;
-        Ok((required("vote", vote)?, last.map(Into::into), yes, to))
+    fn unpack(bytes: Bytes) -> WireResult<(Vote, Option<LogId>, bool, u64)> {
+        let VoteMessage { vote, last, flag, target } = decode_message(bytes)?;
+        Ok((required("vote", vote)?, last.map(Into::into), flag, target))
     }
 }
 
-impl Body for VoteRequest<Types> {
+impl RpcBody for VoteRequest<Types> {
     fn encode(&self) -> Bytes {
-        Ballot::put(self.vote, self.last_log_id, self.leadership_transfer, 0)
+        VoteMessage::pack(self.vote, self.last_log_id, self.leadership_transfer, 0)
     }
 
-    fn decode(bytes: Bytes) -> Read<Self> {
-        let (vote, last_log_id, leadership_transfer, _) = Ballot::take(bytes)?;
+    fn decode(bytes: Bytes) -> WireResult<Self> {
+        let (vote, last_log_id, leadership_transfer, _) = VoteMessage::unpack(bytes)?;
         Ok(VoteRequest {
             vote,
             last_log_id,
@@ -62,65 +62,65 @@ impl Body for VoteRequest<Types> {
     }
 }
 
-impl Body for VoteResponse<Types> {
+impl RpcBody for VoteResponse<Types> {
     fn encode(&self) -> Bytes {
-        Ballot::put(self.vote, self.last_log_id, self.vote_granted, 0)
+        VoteMessage::pack(self.vote, self.last_log_id, self.vote_granted, 0)
     }
 
-    fn decode(bytes: Bytes) -> Read<Self> {
-        let (vote, last, granted, _) = Ballot::take(bytes)?;
+    fn decode(bytes: Bytes) -> WireResult<Self> {
+        let (vote, last, granted, _) = VoteMessage::unpack(bytes)?;
         Ok(VoteResponse::new(vote, last, granted))
     }
 }
 
-impl Body for TransferLeaderRequest<Types> {
+impl RpcBody for TransferLeaderRequest<Types> {
     fn encode(&self) -> Bytes {
-        Ballot::put(*self.from_leader(), self.last_log_id().copied(), false, *self.to_node_id())
+        VoteMessage::pack(*self.from_leader(), self.last_log_id().copied(), false, *self.to_node_id())
     }
 
-    fn decode(bytes: Bytes) -> Read<Self> {
-        let (vote, last, _, to) = Ballot::take(bytes)?;
-        Ok(TransferLeaderRequest::new(vote, to, last))
+    fn decode(bytes: Bytes) -> WireResult<Self> {
+        let (vote, last, _, target) = VoteMessage::unpack(bytes)?;
+        Ok(TransferLeaderRequest::new(vote, target, last))
     }
 }
 
-impl Answer for TransferLeaderResponse<Types> {
-    fn say(&self) -> Said {
+impl ReplyCodec for TransferLeaderResponse<Types> {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            Ok(()) => Said::new(1),
-            Err(TransferLeaderError::VoteChanged { expected, actual }) => Said {
+            Ok(()) => RpcReply::new(1),
+            Err(TransferLeaderError::VoteChanged { expected, actual }) => RpcReply {
                 other_vote: Some((*actual).into()),
-                ..Said::new(2).vote(*expected)
+                ..RpcReply::new(2).vote(*expected)
             },
-            Err(TransferLeaderError::LogNotFlushed { expected, actual }) => Said {
-                other_at: actual.map(Into::into),
-                ..Said::new(3).at(*expected)
+            Err(TransferLeaderError::LogNotFlushed { expected, actual }) => RpcReply {
+                other_log_id: actual.map(Into::into),
+                ..RpcReply::new(3).log_id(*expected)
             },
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        Ok(match said.what {
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        Ok(match reply.kind {
             1 => Ok(()),
             2 => Err(TransferLeaderError::VoteChanged {
-                expected: required("vote", said.vote)?,
-                actual: required("vote", said.other_vote)?,
+                expected: required("vote", reply.vote)?,
+                actual: required("vote", reply.other_vote)?,
             }),
             3 => Err(TransferLeaderError::LogNotFlushed {
-                expected: said.at.map(Into::into),
-                actual: said.other_at.map(Into::into),
+                expected: reply.log_id.map(Into::into),
+                actual: reply.other_log_id.map(Into::into),
             }),
-            _ => return said.unknown("answer to a hand-over"),
+            _ => return reply.unknown("answer to a hand-over"),
         })
     }
 }
 
-/// A command for the leader to stamp and propose. Answered by an [`Attempt`].
+/// A command for the leader to stamp and propose. Answered by an [`ProposeAttempt`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ForwardCall {
+pub(crate) struct ForwardRequest {
     /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     /// A proposal as `write::prepared` makes it, without a stamp.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) proposal: Bytes,
@@ -132,73 +132,73 @@ pub(crate) struct ForwardCall {
     pub(crate) requests: u64,
 }
 
-fn micros(Over { wait }: Over) -> u64 {
-    u64::try_from(wait.as_micros()).unwrap_or(u64::MAX).max(1)
+fn to_micros(RateExceeded { retry_after }: RateExceeded) -> u64 {
+    u64::try_from(retry_after.as_micros()).unwrap_or(u64::MAX).max(1)
 }
 
-fn over(micros: u64) -> Over {
-    Over {
-        wait: Duration::from_micros(micros),
+fn from_micros(micros: u64) -> RateExceeded {
+    RateExceeded {
+        retry_after: Duration::from_micros(micros),
     }
 }
 
-fn level(number: u64) -> Read<Level> {
-    u32::try_from(number).map(Level).map_err(|_| Unreadable::unknown("level", number))
+fn level(number: u64) -> WireResult<Level> {
+    u32::try_from(number).map(Level).map_err(|_| WireError::unknown("level", number))
 }
 
 /// What became of one attempt to propose a command, here or on the member that was asked.
 #[derive(Debug)]
-pub(crate) enum Attempt {
+pub(crate) enum ProposeAttempt {
     /// The caller has its answer.
-    Over(Result<Response, ProposeError>),
+    Done(Result<Response, ProposeError>),
     /// Certainly nothing was proposed: the member does not lead, or cannot take it at the moment.
-    Untouched,
+    NotProposed,
 }
 
-impl Answer for Attempt {
-    fn say(&self) -> Said {
+impl ReplyCodec for ProposeAttempt {
+    fn to_reply(&self) -> RpcReply {
         let unknown = |outcome: &Outcome| u64::from(*outcome == Outcome::Unknown);
         match self {
-            Attempt::Over(Ok(response)) => Said {
+            ProposeAttempt::Done(Ok(response)) => RpcReply {
                 bytes: response.encode(),
-                ..Said::new(1)
+                ..RpcReply::new(1)
             },
-            Attempt::Untouched | Attempt::Over(Err(ProposeError::Draining)) => Said::new(2),
-            Attempt::Over(Err(ProposeError::NoLeader { outcome })) => Said::new(3).number(unknown(outcome)),
-            Attempt::Over(Err(ProposeError::Deadline { outcome })) => Said::new(4).number(unknown(outcome)),
-            Attempt::Over(Err(ProposeError::TooLarge)) => Said::new(5),
-            Attempt::Over(Err(ProposeError::Failed(reason))) => Said::new(6).text(reason),
-            Attempt::Over(Err(ProposeError::NoRoom)) => Said::new(7),
-            Attempt::Over(Err(ProposeError::Overloaded)) => Said::new(8),
-            Attempt::Over(Err(ProposeError::NotYetSupported { needs, level })) => Said {
+            ProposeAttempt::NotProposed | ProposeAttempt::Done(Err(ProposeError::Draining)) => RpcReply::new(2),
+            ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome })) => RpcReply::new(3).number(unknown(outcome)),
+            ProposeAttempt::Done(Err(ProposeError::Deadline { outcome })) => RpcReply::new(4).number(unknown(outcome)),
+            ProposeAttempt::Done(Err(ProposeError::TooLarge)) => RpcReply::new(5),
+            ProposeAttempt::Done(Err(ProposeError::Failed(reason))) => RpcReply::new(6).text(reason),
+            ProposeAttempt::Done(Err(ProposeError::NoSpace)) => RpcReply::new(7),
+            ProposeAttempt::Done(Err(ProposeError::Overloaded)) => RpcReply::new(8),
+            ProposeAttempt::Done(Err(ProposeError::NotYetSupported { needs, level })) => RpcReply {
                 number: needs.0.into(),
-                other: level.0.into(),
-                ..Said::new(9)
+                other_number: level.0.into(),
+                ..RpcReply::new(9)
             },
-            Attempt::Over(Err(ProposeError::RateLimited(over))) => Said::new(10).number(micros(*over)),
+            ProposeAttempt::Done(Err(ProposeError::RateLimited(over))) => RpcReply::new(10).number(to_micros(*over)),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        let outcome = match said.number {
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        let outcome = match reply.number {
             0 => Outcome::NotApplied,
             _ => Outcome::Unknown,
         };
-        Ok(Attempt::Over(match said.what {
-            1 => Ok(Response::decode(&said.bytes).map_err(|_| Unreadable::unknown("answer", 0_u64))?),
-            2 => return Ok(Attempt::Untouched),
+        Ok(ProposeAttempt::Done(match reply.kind {
+            1 => Ok(Response::decode(&reply.bytes).map_err(|_| WireError::unknown("answer", 0_u64))?),
+            2 => return Ok(ProposeAttempt::NotProposed),
             3 => Err(ProposeError::NoLeader { outcome }),
             4 => Err(ProposeError::Deadline { outcome }),
             5 => Err(ProposeError::TooLarge),
-            6 => Err(ProposeError::Failed(said.text)),
-            7 => Err(ProposeError::NoRoom),
+            6 => Err(ProposeError::Failed(reply.text)),
+            7 => Err(ProposeError::NoSpace),
             8 => Err(ProposeError::Overloaded),
             9 => Err(ProposeError::NotYetSupported {
-                needs: level(said.number)?,
-                level: level(said.other)?,
+                needs: level(reply.number)?,
+                level: level(reply.other_number)?,
             }),
-            10 => Err(ProposeError::RateLimited(over(said.number))),
-            _ => return said.unknown("answer to a command"),
+            10 => Err(ProposeError::RateLimited(from_micros(reply.number))),
+            _ => return reply.unknown("answer to a command"),
         }))
     }
 }
@@ -214,88 +214,88 @@ pub enum Barrier {
     Lease = 1,
 }
 
-/// Asks the leader what a linearizable read must have applied. Answered by [`ReadAnswer`].
+/// Asks the leader what a linearizable read must have applied. Answered by [`ReadIndex`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ReadCall {
+pub(crate) struct ReadIndexRequest {
     /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     /// How the leader makes sure. One that it does not know is as good as a question to a quorum, which none goes beyond.
     #[prost(enumeration = "Barrier", tag = "2")]
     pub(crate) barrier: i32,
     /// Whose reads wait for the answer: each tenant once.
     #[prost(message, repeated, tag = "3")]
-    pub(crate) spent: Vec<Spent>,
+    pub(crate) usage: Vec<TenantUsage>,
 }
 
-/// Asks a voter to say when it has applied a revision. Answered by [`WaitAnswer`].
+/// Asks a voter to say when it has applied a revision. Answered by [`WaitResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct WaitCall {
+pub(crate) struct WaitRequest {
     /// How long the asker waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     #[prost(uint64, tag = "2")]
     pub(crate) revision: u64,
 }
 
 /// Whether the voter has applied it.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct WaitAnswer {
+pub(crate) struct WaitResponse {
     #[prost(bool, tag = "1")]
     pub(crate) applied: bool,
 }
 
 /// Where a linearizable read stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadAnswer {
+pub(crate) enum ReadIndex {
     /// Apply up to `index`, then read as of `stamp_ms` (taken before the leader made sure that it still leads).
     At { index: u64, stamp_ms: u64 },
     /// The member does not lead, or has no quorum.
-    Again,
+    Retry,
 }
 
-impl Answer for ReadAnswer {
-    fn say(&self) -> Said {
+impl ReplyCodec for ReadIndex {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            ReadAnswer::At { index, stamp_ms } => Said {
-                other: *stamp_ms,
-                ..Said::new(1).number(*index)
+            ReadIndex::At { index, stamp_ms } => RpcReply {
+                other_number: *stamp_ms,
+                ..RpcReply::new(1).number(*index)
             },
-            ReadAnswer::Again => Said::new(2),
+            ReadIndex::Retry => RpcReply::new(2),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        match said.what {
-            1 => Ok(ReadAnswer::At {
-                index: said.number,
-                stamp_ms: said.other,
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        match reply.kind {
+            1 => Ok(ReadIndex::At {
+                index: reply.number,
+                stamp_ms: reply.other_number,
             }),
-            2 => Ok(ReadAnswer::Again),
-            _ => said.unknown("answer to a read"),
+            2 => Ok(ReadIndex::Retry),
+            _ => reply.unknown("answer to a read"),
         }
     }
 }
 
 /// The same for all reads that wait on a member, without those whose tenants are over their rate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ReadsAnswer {
-    pub(crate) answer: ReadAnswer,
+pub(crate) struct ReadIndexResponse {
+    pub(crate) result: ReadIndex,
     /// The tenants that may not have all that was asked for.
-    pub(crate) over: Vec<Refused>,
+    pub(crate) throttled: Vec<Throttled>,
 }
 
-impl Answer for ReadsAnswer {
-    fn say(&self) -> Said {
-        Said {
-            refused: self.over.clone(),
-            ..self.answer.say()
+impl ReplyCodec for ReadIndexResponse {
+    fn to_reply(&self) -> RpcReply {
+        RpcReply {
+            throttled: self.throttled.clone(),
+            ..self.result.to_reply()
         }
     }
 
-    fn hear(mut said: Said) -> Read<Self> {
-        let over = std::mem::take(&mut said.refused);
-        let answer = ReadAnswer::hear(said)?;
-        Ok(ReadsAnswer { answer, over })
+    fn from_reply(mut reply: RpcReply) -> WireResult<Self> {
+        let throttled = std::mem::take(&mut reply.throttled);
+        let result = ReadIndex::from_reply(reply)?;
+        Ok(ReadIndexResponse { result, throttled })
     }
 }

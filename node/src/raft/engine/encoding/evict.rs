@@ -1,32 +1,32 @@
 //! What the leader is told and asked of caches: which records were read on other members, and which may go for a write.
 
 use crate::{
-    raft::lru::{self, Wanted},
-    state::{Room, TenantId},
+    raft::lru::{self, VictimQuery},
+    state::{Capacity, TenantId},
 };
 
-/// Tells the leader of reads, and may ask it for records that make room. Answered by [`EvictAnswer`].
+/// Tells the leader of reads, and may ask it for records that make room. Answered by [`EvictResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct EvictCall {
+pub(crate) struct EvictRequest {
     /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     /// Since the last call, oldest first; those that came too fast are left out.
     #[prost(message, repeated, tag = "2")]
     reads: Vec<ReadField>,
     /// None: it only tells.
     #[prost(message, optional, tag = "3")]
-    wanted: Option<WantedField>,
+    query: Option<QueryField>,
 }
 
 /// Records that may go, coldest first.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct EvictAnswer {
+pub(crate) struct EvictResponse {
     #[prost(string, repeated, tag = "1")]
     pub(crate) keys: Vec<String>,
     /// Whether the member leads: otherwise it has not looked.
     #[prost(bool, tag = "2")]
-    pub(crate) leads: bool,
+    pub(crate) is_leader: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -41,7 +41,7 @@ struct ReadField {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct WantedField {
+struct QueryField {
     #[prost(uint32, tag = "1")]
     tenant: u32,
     #[prost(uint64, tag = "2")]
@@ -50,47 +50,47 @@ struct WantedField {
     bytes: u64,
     /// Records that the write names: they stay.
     #[prost(string, repeated, tag = "4")]
-    own: Vec<String>,
+    protected: Vec<String>,
 }
 
-impl EvictCall {
-    pub(crate) fn new(patience_ms: u32, reads: Vec<lru::Read>, wanted: Option<Wanted>) -> Self {
-        let read = |lru::Read { tenant, key, revision }| ReadField {
+impl EvictRequest {
+    pub(crate) fn new(timeout_ms: u32, reads: Vec<lru::ReadEvent>, query: Option<VictimQuery>) -> Self {
+        let read = |lru::ReadEvent { tenant, key, revision }| ReadField {
             tenant: tenant.0,
             key,
             revision,
         };
-        let wanted = wanted.map(|Wanted { tenant, room, own }| WantedField {
+        let query = query.map(|VictimQuery { tenant, space, protected }| QueryField {
             tenant: tenant.0,
-            records: room.records,
-            bytes: room.bytes,
-            own,
+            records: space.records,
+            bytes: space.bytes,
+            protected,
         });
-        EvictCall {
-            patience_ms,
+        EvictRequest {
+            timeout_ms,
             reads: reads.into_iter().map(read).collect(),
-            wanted,
+            query,
         }
     }
 
-    pub(crate) fn parts(self) -> (Vec<lru::Read>, Option<Wanted>) {
-        let read = |ReadField { tenant, key, revision }| lru::Read {
+    pub(crate) fn into_parts(self) -> (Vec<lru::ReadEvent>, Option<VictimQuery>) {
+        let read = |ReadField { tenant, key, revision }| lru::ReadEvent {
             tenant: TenantId(tenant),
             key,
             revision,
         };
-        let wanted = self.wanted.map(
-            |WantedField {
+        let query = self.query.map(
+            |QueryField {
                  tenant,
                  records,
                  bytes,
-                 own,
-             }| Wanted {
+                 protected,
+             }| VictimQuery {
                 tenant: TenantId(tenant),
-                room: Room { records, bytes },
-                own,
+                space: Capacity { records, bytes },
+                protected,
             },
         );
-        (self.reads.into_iter().map(read).collect(), wanted)
+        (self.reads.into_iter().map(read).collect(), query)
     }
 }

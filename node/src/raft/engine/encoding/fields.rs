@@ -7,44 +7,44 @@ use crate::raft::engine::types::{LogId, Vote, log_id, vote};
 
 /// Bytes that this version cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unreadable {
+pub(crate) enum WireError {
     #[error("the bytes end too early")]
-    Short,
+    Truncated,
     #[error("these bytes are no message: {0}")]
-    NoMessage(#[from] prost::DecodeError),
+    Protobuf(#[from] prost::DecodeError),
     #[error("`{field}` is missing")]
     Missing { field: &'static str },
     #[error("no meaning is known for {value} in `{field}`: a later program wrote it")]
     Unknown { field: &'static str, value: u64 },
 }
 
-impl Unreadable {
+impl WireError {
     pub(crate) fn unknown(field: &'static str, value: impl Into<u64>) -> Self {
         let value = value.into();
-        Unreadable::Unknown { field, value }
+        WireError::Unknown { field, value }
     }
 }
 
-impl From<bytes::TryGetError> for Unreadable {
+impl From<bytes::TryGetError> for WireError {
     fn from(_: bytes::TryGetError) -> Self {
-        Unreadable::Short
+        WireError::Truncated
     }
 }
 
-pub(super) type Read<T> = Result<T, Unreadable>;
+pub(super) type WireResult<T> = Result<T, WireError>;
 
 /// A call or an answer, as it goes to another member.
-pub(crate) trait Body: Sized {
+pub(crate) trait RpcBody: Sized {
     fn encode(&self) -> Bytes;
-    fn decode(bytes: Bytes) -> Read<Self>;
+    fn decode(bytes: Bytes) -> WireResult<Self>;
 }
 
-pub(super) fn put(message: &impl prost::Message) -> Bytes {
+pub(super) fn encode_message(message: &impl prost::Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
 /// Byte fields share the memory of `bytes`.
-pub(super) fn take<M: prost::Message + Default>(bytes: Bytes) -> Read<M> {
+pub(super) fn decode_message<M: prost::Message + Default>(bytes: Bytes) -> WireResult<M> {
     Ok(M::decode(bytes)?)
 }
 
@@ -99,7 +99,7 @@ impl From<VoteField> for Vote {
 
 /// What a tenant's requests have spent since the last call, on a member that asks the leader for them.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(crate) struct Spent {
+pub(crate) struct TenantUsage {
     #[prost(uint32, tag = "1")]
     pub(crate) tenant: u32,
     /// Reads that wait for this call.
@@ -112,31 +112,31 @@ pub(crate) struct Spent {
 
 /// A tenant that may not have all of that.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(crate) struct Refused {
+pub(crate) struct Throttled {
     #[prost(uint32, tag = "1")]
     pub(crate) tenant: u32,
     /// So many of its reads may be served.
     #[prost(uint64, tag = "2")]
-    pub(crate) served: u64,
+    pub(crate) allowed: u64,
     /// For the others there is room after this long.
     #[prost(uint64, tag = "3")]
     pub(crate) wait_us: u64,
 }
 
 /// A field without which the message says nothing.
-pub(super) fn required<F: Into<T>, T>(field: &'static str, value: Option<F>) -> Read<T> {
-    value.map(Into::into).ok_or(Unreadable::Missing { field })
+pub(super) fn required<F: Into<T>, T>(field: &'static str, value: Option<F>) -> WireResult<T> {
+    value.map(Into::into).ok_or(WireError::Missing { field })
 }
 
 /// Takes a part whose length (u16) is in front of it.
-pub(super) fn take_head(bytes: &mut Bytes) -> Read<Bytes> {
+pub(super) fn take_header(bytes: &mut Bytes) -> WireResult<Bytes> {
     let length = usize::from(bytes.try_get_u16()?);
     take_slice(bytes, length)
 }
 
-pub(super) fn take_slice(bytes: &mut Bytes, length: usize) -> Read<Bytes> {
+pub(super) fn take_slice(bytes: &mut Bytes, length: usize) -> WireResult<Bytes> {
     if bytes.len() < length {
-        return Err(Unreadable::Short);
+        return Err(WireError::Truncated);
     }
     Ok(bytes.split_to(length))
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 
 use super::{
-    Answered, AppendCall, Attempt, Body, ChangeAnswer, CheckpointsAnswer, EvictAnswer, EvictCall, ForwardCall, JoinAnswer, JoinCall,
-    KnownMembership, MembershipCall, ReadAnswer, ReadCall, ReadsAnswer, ReleaseAnswer, ReleaseRequest, SnapshotAnswer, SnapshotCall,
-    WaitAnswer, WaitCall, decode_payload, encode_payload,
+    AppendRequest, AppendResponse, ChangeResponse, CheckpointsResponse, CommittedMembership, EvictRequest, EvictResponse, ForwardRequest,
+    JoinMessage, JoinResponse, MembershipRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest,
+    ReleaseResponse, RpcBody, SnapshotRequest, SnapshotResponse, WaitRequest, WaitResponse, decode_payload, encode_payload,
 };
-use crate::raft::{engine::types::Types, logged_entry::Logged};
+use crate::raft::{engine::types::Types, logged_entry::LoggedEntry};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("call", call), ("payload", payload)];
 
@@ -16,31 +16,31 @@ pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("call", call), ("payload", p
 fn call(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);
     let bodies = [
-        body::<AppendCall>,
-        body::<Answered>,
+        body::<AppendRequest>,
+        body::<AppendResponse>,
         body::<VoteRequest<Types>>,
         body::<VoteResponse<Types>>,
         body::<TransferLeaderRequest<Types>>,
         body::<TransferLeaderResponse<Types>>,
-        body::<ForwardCall>,
-        body::<Attempt>,
-        body::<ReadCall>,
-        body::<ReadAnswer>,
-        body::<ReadsAnswer>,
-        body::<WaitCall>,
-        body::<WaitAnswer>,
-        body::<EvictCall>,
-        body::<EvictAnswer>,
-        body::<MembershipCall>,
-        body::<KnownMembership>,
-        body::<ChangeAnswer>,
+        body::<ForwardRequest>,
+        body::<ProposeAttempt>,
+        body::<ReadIndexRequest>,
+        body::<ReadIndex>,
+        body::<ReadIndexResponse>,
+        body::<WaitRequest>,
+        body::<WaitResponse>,
+        body::<EvictRequest>,
+        body::<EvictResponse>,
+        body::<MembershipRequest>,
+        body::<CommittedMembership>,
+        body::<ChangeResponse>,
         body::<ReleaseRequest>,
-        body::<ReleaseAnswer>,
-        body::<JoinCall>,
-        body::<JoinAnswer>,
-        body::<SnapshotCall>,
-        body::<SnapshotAnswer>,
-        body::<CheckpointsAnswer>,
+        body::<ReleaseResponse>,
+        body::<JoinMessage>,
+        body::<JoinResponse>,
+        body::<SnapshotRequest>,
+        body::<SnapshotResponse>,
+        body::<CheckpointsResponse>,
     ];
     for body in bodies {
         body(&bytes);
@@ -48,11 +48,11 @@ fn call(bytes: &[u8]) {
 }
 
 /// What was read is written, and that is read as the same.
-fn body<B: Body>(bytes: &Bytes) {
-    if let Ok(read) = B::decode(bytes.clone()) {
-        let written = read.encode();
-        let again = B::decode(written.clone()).map(|again| again.encode());
-        assert_eq!(again, Ok(written), "{}", std::any::type_name::<B>());
+fn body<B: RpcBody>(bytes: &Bytes) {
+    if let Ok(decoded) = B::decode(bytes.clone()) {
+        let encoded = decoded.encode();
+        let reencoded = B::decode(encoded.clone()).map(|reencoded| reencoded.encode());
+        assert_eq!(reencoded, Ok(encoded), "{}", std::any::type_name::<B>());
     }
 }
 
@@ -61,5 +61,5 @@ fn payload(bytes: &[u8]) {
     if let Ok(payload) = decode_payload(bytes.clone()) {
         assert_eq!(decode_payload(encode_payload(&payload)), Ok(payload));
     }
-    let _ = Logged::read(bytes);
+    let _ = LoggedEntry::decode(bytes);
 }

@@ -12,29 +12,29 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderErro
 
 use super::*;
 use crate::{
-    limits::rate::Over,
+    limits::rate::RateExceeded,
     peer::{PeerAddress, golden},
     raft::{
-        engine::types::{Data, Entry, Member, Membership, Payload, Types, log_id, vote},
+        engine::types::{Entry, EntryData, Member, Membership, Payload, Types, log_id, vote},
         error::{MembershipError, MembershipRefusal, ProposeError},
-        lru::{self, Wanted},
+        lru::{self, VictimQuery},
     },
-    state::{Level, Room, TenantId},
+    state::{Capacity, Level, TenantId},
 };
 
 /// Reads bytes and writes what was read; none when they cannot be read.
-type Again = fn(Bytes) -> Option<Bytes>;
-type Sample = (String, Bytes, Again);
+type Reencode = fn(Bytes) -> Option<Bytes>;
+type Sample = (String, Bytes, Reencode);
 
 /// A body under its name in the file.
-fn sample<B: Body>(name: impl Display, body: B) -> Sample {
+fn sample<B: RpcBody>(name: impl Display, body: B) -> Sample {
     (name.to_string(), body.encode(), |bytes| {
         B::decode(bytes).ok().map(|body| body.encode())
     })
 }
 
 /// Bodies of one kind.
-fn samples<B: Body, N: Display>(kind: &str, bodies: impl IntoIterator<Item = (N, B)>) -> Vec<Sample> {
+fn samples<B: RpcBody, N: Display>(kind: &str, bodies: impl IntoIterator<Item = (N, B)>) -> Vec<Sample> {
     let bodies = bodies.into_iter();
     bodies.map(|(name, body)| sample(format!("{kind} {name}"), body)).collect()
 }
@@ -57,11 +57,11 @@ fn address(voter: bool) -> MemberAddress {
     }
 }
 
-fn append(stream: Option<u64>, told: Option<Told>, entries: Vec<Entry>) -> AppendCall {
-    AppendCall {
+fn append(stream: Option<u64>, commit: Option<CommitInfo>, entries: Vec<Entry>) -> AppendRequest {
+    AppendRequest {
         stream,
-        told,
-        unneeded: 8,
+        commit,
+        first_needed: 8,
         request: AppendEntriesRequest {
             vote: vote(4, 5, true),
             prev_log_id: stream.map(|_| log_id(4, 5)),
@@ -72,14 +72,14 @@ fn append(stream: Option<u64>, told: Option<Told>, entries: Vec<Entry>) -> Appen
 }
 
 fn appends() -> Vec<Sample> {
-    let told = Told {
+    let commit = CommitInfo {
         tick: 1,
         index: 2,
         age_us: 3,
     };
     let payloads = [
         Payload::Blank,
-        Payload::Normal(Data(Bytes::from_static(b"\x01proposal"))),
+        Payload::Normal(EntryData(Bytes::from_static(b"\x01proposal"))),
         Payload::Membership(membership()),
     ];
     let entry = |(index, payload)| Entry {
@@ -87,8 +87,8 @@ fn appends() -> Vec<Sample> {
         payload,
     };
     let entries = (6..).zip(payloads).map(entry).collect();
-    let calls = [
-        ("heartbeat", append(None, Some(told), vec![])),
+    let requests = [
+        ("heartbeat", append(None, Some(commit), vec![])),
         ("entries", append(Some(9), None, entries)),
     ];
     let results = [
@@ -96,14 +96,14 @@ fn appends() -> Vec<Sample> {
         ("conflict", Err(StreamAppendError::Conflict(log_id(4, 6)))),
         ("higher vote", Err(StreamAppendError::HigherVote(vote(9, 1, false)))),
     ];
-    let answers = results.map(|(name, result)| (name, Answered { tick: 7, result }));
-    [samples("append", calls), samples("appended", answers)].concat()
+    let responses = results.map(|(name, result)| (name, AppendResponse { tick: 7, result }));
+    [samples("append", requests), samples("appended", responses)].concat()
 }
 
 fn votes() -> Vec<Sample> {
     let mut request = VoteRequest::<Types>::new(vote(3, 9, false), Some(log_id(2, 8)));
     request.leadership_transfer = true;
-    let answer = VoteResponse::<Types>::new(vote(3, 9, false), None, true);
+    let response = VoteResponse::<Types>::new(vote(3, 9, false), None, true);
     let transfer = TransferLeaderRequest::<Types>::new(vote(3, 9, true), 5, Some(log_id(3, 8)));
     let changed = TransferLeaderError::VoteChanged {
         expected: vote(3, 9, true),
@@ -113,24 +113,28 @@ fn votes() -> Vec<Sample> {
         expected: Some(log_id(3, 8)),
         actual: None,
     };
-    let answers = [("done", Ok(())), ("vote changed", Err(changed)), ("log not flushed", Err(behind))];
-    let calls = vec![sample("vote", request), sample("vote answer", answer), sample("transfer", transfer)];
-    [calls, samples("transfer answer", answers)].concat()
+    let responses = [("done", Ok(())), ("vote changed", Err(changed)), ("log not flushed", Err(behind))];
+    let requests = vec![
+        sample("vote", request),
+        sample("vote answer", response),
+        sample("transfer", transfer),
+    ];
+    [requests, samples("transfer answer", responses)].concat()
 }
 
 fn commands() -> Vec<Sample> {
-    let forward = ForwardCall {
-        patience_ms: 900,
+    let forward = ForwardRequest {
+        timeout_ms: 900,
         proposal: Bytes::from_static(b"\x01proposal"),
         cost: 300,
         requests: 0,
     };
-    let counted = ForwardCall {
+    let counted = ForwardRequest {
         requests: 1,
         ..forward.clone()
     };
-    let rate_limited = ProposeError::RateLimited(Over {
-        wait: Duration::from_millis(7),
+    let rate_limited = ProposeError::RateLimited(RateExceeded {
+        retry_after: Duration::from_millis(7),
     });
     let outcome = Outcome::Unknown;
     let not_yet_supported = ProposeError::NotYetSupported {
@@ -142,76 +146,76 @@ fn commands() -> Vec<Sample> {
         ("deadline", ProposeError::Deadline { outcome }),
         ("too large", ProposeError::TooLarge),
         ("failed", ProposeError::Failed("no".to_owned())),
-        ("no room", ProposeError::NoRoom),
+        ("no room", ProposeError::NoSpace),
         ("overloaded", ProposeError::Overloaded),
         ("not yet supported", not_yet_supported),
         ("rate limited", rate_limited),
     ];
-    let again = [("again", Attempt::Untouched)].into_iter();
-    let answers = again.chain(errors.map(|(name, error)| (name, Attempt::Over(Err(error)))));
+    let retry = [("again", ProposeAttempt::NotProposed)].into_iter();
+    let responses = retry.chain(errors.map(|(name, error)| (name, ProposeAttempt::Done(Err(error)))));
     [
         vec![sample("forward", forward), sample("forward counted", counted)],
-        samples("forward answer", answers),
+        samples("forward answer", responses),
     ]
     .concat()
 }
 
 fn reads() -> Vec<Sample> {
     let reads = [Barrier::Quorum, Barrier::Lease].map(|barrier| {
-        let call = ReadCall {
-            patience_ms: 900,
+        let request = ReadIndexRequest {
+            timeout_ms: 900,
             barrier: barrier.into(),
-            spent: Vec::new(),
+            usage: Vec::new(),
         };
-        sample(format!("read {barrier:?}"), call)
+        sample(format!("read {barrier:?}"), request)
     });
-    let wait = WaitCall {
-        patience_ms: 5_000,
+    let wait = WaitRequest {
+        timeout_ms: 5_000,
         revision: 77,
     };
     let (tenant, wait_us) = (7, 1_500);
-    let counted = ReadCall {
-        patience_ms: 900,
+    let counted = ReadIndexRequest {
+        timeout_ms: 900,
         barrier: Barrier::Quorum.into(),
-        spent: vec![Spent {
+        usage: vec![TenantUsage {
             tenant,
             requests: 40,
             bytes: 300,
         }],
     };
-    let over = ReadsAnswer {
-        answer: ReadAnswer::At { index: 3, stamp_ms: 5 },
-        over: vec![Refused {
+    let throttled = ReadIndexResponse {
+        result: ReadIndex::At { index: 3, stamp_ms: 5 },
+        throttled: vec![Throttled {
             tenant,
-            served: 2,
+            allowed: 2,
             wait_us,
         }],
     };
     let others = vec![
         sample("read counted", counted),
-        sample("read answer over rate", over),
-        sample("read answer", ReadAnswer::At { index: 3, stamp_ms: 5 }),
-        sample("read answer again", ReadAnswer::Again),
+        sample("read answer over rate", throttled),
+        sample("read answer", ReadIndex::At { index: 3, stamp_ms: 5 }),
+        sample("read answer again", ReadIndex::Retry),
         sample("wait", wait),
-        sample("wait answer", WaitAnswer { applied: true }),
+        sample("wait answer", WaitResponse { applied: true }),
     ];
     [reads.to_vec(), others].concat()
 }
 
 fn members() -> Vec<Sample> {
-    let again: Again = |bytes| decode_membership(bytes).ok().map(|membership| encode_membership(&membership));
-    let known = KnownMembership {
-        at: Some(log_id(2, 3)),
+    let reencode: Reencode = |bytes| decode_membership(bytes).ok().map(|membership| encode_membership(&membership));
+    let committed = CommittedMembership {
+        log_id: Some(log_id(2, 3)),
         membership: membership(),
     };
     let (old, new) = (9, address(false));
     let changes = [
-        ("add", Change::AddLearner(address(false))),
-        ("promote", Change::Promote { id: 7 }),
-        ("remove", Change::Remove { id: 7 }),
-        ("replace", Change::Replace { old, new }),
+        ("add", MemberChange::AddLearner(address(false))),
+        ("promote", MemberChange::Promote { id: 7 }),
+        ("remove", MemberChange::Remove { id: 7 }),
+        ("replace", MemberChange::Replace { old, new }),
     ];
-    let calls = changes.map(|(name, change)| (name, MembershipCall::Change { patience_ms: 5, change }));
+    let requests = changes.map(|(name, change)| (name, MembershipRequest::Change { timeout_ms: 5, change }));
     let refused = MembershipRefusal::ALL.map(|refusal| {
         let detail = "why".to_owned();
         (format!("refused {refusal:?}"), Err(MembershipError::Refused { refusal, detail }))
@@ -221,50 +225,56 @@ fn members() -> Vec<Sample> {
         ("running".to_owned(), Err(MembershipError::StillRunning("far".to_owned()))),
         ("failed".to_owned(), Err(MembershipError::Failed("broken".to_owned()))),
     ];
-    let answers = others.into_iter().chain(refused);
+    let responses = others.into_iter().chain(refused);
     let first = vec![
-        ("membership".to_owned(), encode_membership(&membership()), again),
-        sample("members ask", MembershipCall::Ask),
-        sample("members known", known),
+        ("membership".to_owned(), encode_membership(&membership()), reencode),
+        sample("members ask", MembershipRequest::Get),
+        sample("members known", committed),
     ];
-    let answers = samples("members", answers.map(|(name, answer)| (name, ChangeAnswer::Over(answer))));
+    let responses = samples("members", responses.map(|(name, response)| (name, ChangeResponse::Done(response))));
     [
         first,
-        samples("members", calls),
-        answers,
-        samples("members", [("again", ChangeAnswer::Lost)]),
+        samples("members", requests),
+        responses,
+        samples("members", [("again", ChangeResponse::Retry)]),
     ]
     .concat()
 }
 
-fn places() -> Vec<Sample> {
+fn replacements() -> Vec<Sample> {
     let request = ReleaseRequest {
         old: Some(7),
         name: "a".to_owned(),
-        only_ask: true,
+        check_only: true,
     };
-    let (id, address_of) = (2, "b:1".to_owned());
-    let leader = PeerAddress { id, address: address_of };
+    let (id, leader_address) = (2, "b:1".to_owned());
+    let leader = PeerAddress {
+        id,
+        address: leader_address,
+    };
     let no = || "no".to_owned();
     let releases = [
-        ("granted", ReleaseAnswer::Granted { replaces: 7 }),
-        ("left", ReleaseAnswer::Left),
-        ("member", ReleaseAnswer::Member),
-        ("elsewhere", ReleaseAnswer::Elsewhere(Some(leader))),
-        ("unknown leader", ReleaseAnswer::Elsewhere(None)),
-        ("refused", ReleaseAnswer::Refused(no())),
+        ("granted", ReleaseResponse::Granted { replaces: 7 }),
+        ("left", ReleaseResponse::NotMember),
+        ("member", ReleaseResponse::StillMember),
+        ("elsewhere", ReleaseResponse::NotLeader(Some(leader))),
+        ("unknown leader", ReleaseResponse::NotLeader(None)),
+        ("refused", ReleaseResponse::Refused(no())),
     ];
-    let joins = [("replaces", Admission::Replaces(7)), ("token", Admission::Token("t".to_owned()))];
-    let joins = joins.map(|(name, by)| {
-        let itself = address(true);
-        (name, JoinCall::new(1, &JoinRequest { by, itself }))
+    let joins = [
+        ("replaces", JoinCredential::Replaces(7)),
+        ("token", JoinCredential::Token("t".to_owned())),
+    ];
+    let joins = joins.map(|(name, credential)| {
+        let member = address(true);
+        (name, JoinMessage::new(1, &JoinRequest { credential, member }))
     });
     let joined = [
-        ("done", JoinAnswer::Done),
-        ("no place", JoinAnswer::NoPlace),
-        ("elsewhere", JoinAnswer::Elsewhere),
-        ("refused", JoinAnswer::Refused(no())),
-        ("never", JoinAnswer::Never(no())),
+        ("done", JoinResponse::Done),
+        ("no place", JoinResponse::NothingToReplace),
+        ("elsewhere", JoinResponse::NoLeader),
+        ("refused", JoinResponse::RetryLater(no())),
+        ("never", JoinResponse::Rejected(no())),
     ];
     [
         vec![sample("release", request)],
@@ -275,63 +285,73 @@ fn places() -> Vec<Sample> {
     .concat()
 }
 
-fn copies() -> Vec<Sample> {
+fn snapshots() -> Vec<Sample> {
     let frame = SnapshotStep::Frame(Bytes::from_static(b"frame"));
-    let calls = [("frame", frame), ("install", SnapshotStep::Install)].map(|(name, step)| {
-        let call = SnapshotCall {
+    let requests = [("frame", frame), ("install", SnapshotStep::Install)].map(|(name, step)| {
+        let request = SnapshotRequest {
             vote: vote(3, 9, true),
-            transfer: 7,
-            number: 2,
+            transfer_id: 7,
+            sequence: 2,
             step,
         };
-        (name, call)
+        (name, request)
     });
-    let answers = [
-        ("taken", SnapshotAnswer::Taken),
-        ("higher vote", SnapshotAnswer::HigherVote(vote(4, 1, false))),
-        ("refused", SnapshotAnswer::Refused("no".to_owned())),
-        ("installed", SnapshotAnswer::Installed(vote(4, 1, true))),
+    let responses = [
+        ("taken", SnapshotResponse::Accepted),
+        ("higher vote", SnapshotResponse::HigherVote(vote(4, 1, false))),
+        ("refused", SnapshotResponse::Refused("no".to_owned())),
+        ("installed", SnapshotResponse::Installed(vote(4, 1, true))),
     ];
-    let checkpoints = CheckpointsAnswer::of([(1, 2, 3)].into_iter());
+    let checkpoints = CheckpointsResponse::new([(1, 2, 3)].into_iter());
     let checkpoints = vec![sample("checkpoints answer", checkpoints)];
-    [samples("snapshot", calls), samples("snapshot answer", answers), checkpoints].concat()
+    [samples("snapshot", requests), samples("snapshot answer", responses), checkpoints].concat()
 }
 
-fn caches() -> Vec<Sample> {
-    let read = |key: &str, revision| lru::Read {
+fn evictions() -> Vec<Sample> {
+    let read = |key: &str, revision| lru::ReadEvent {
         tenant: TenantId(1),
         key: key.to_owned(),
         revision,
     };
-    let wanted = Wanted {
+    let query = VictimQuery {
         tenant: TenantId(300),
-        room: Room { records: 1, bytes: 300 },
-        own: vec!["own".to_owned()],
+        space: Capacity { records: 1, bytes: 300 },
+        protected: vec!["own".to_owned()],
     };
     let keys = vec!["a".to_owned(), "é".to_owned()];
     vec![
-        sample("evict tells", EvictCall::new(5, vec![read("a", 7), read("é", 300)], None)),
-        sample("evict asks", EvictCall::new(5, Vec::new(), Some(wanted))),
-        sample("evicted", EvictAnswer { keys, leads: true }),
+        sample("evict tells", EvictRequest::new(5, vec![read("a", 7), read("é", 300)], None)),
+        sample("evict asks", EvictRequest::new(5, Vec::new(), Some(query))),
+        sample("evicted", EvictResponse { keys, is_leader: true }),
     ]
 }
 
 fn all() -> Vec<Sample> {
-    [appends(), votes(), commands(), reads(), members(), places(), copies(), caches()].concat()
+    [
+        appends(),
+        votes(),
+        commands(),
+        reads(),
+        members(),
+        replacements(),
+        snapshots(),
+        evictions(),
+    ]
+    .concat()
 }
 
 #[test]
-fn golden_calls_stay_as_they_are_and_come_out_as_they_went_in() {
+fn encodings_match_the_golden_file_and_round_trip() {
     golden::check("calls", all().iter().map(|(name, bytes, _)| (name.as_str(), bytes.as_ref())));
-    for (name, bytes, again) in all() {
-        assert_eq!(again(bytes.clone()), Some(bytes), "{name}");
+    for (name, bytes, reencode) in all() {
+        assert_eq!(reencode(bytes.clone()), Some(bytes), "{name}");
     }
 }
 
 /// A later program adds fields at the end, and a head grows in its middle.
 #[test]
-fn what_a_later_program_adds_is_skipped() {
-    for (name, bytes, again) in all() {
+fn fields_from_a_later_release_are_skipped() {
+    for (name, bytes, reencode) in all() {
         if name == "snapshot frame" {
             // Its end is the frame, which `state` reads.
             continue;
@@ -343,41 +363,48 @@ fn what_a_later_program_adds_is_skipped() {
             longer.put_u8(4);
         }
         longer.put_slice(b"more");
-        assert_eq!(again(longer.freeze()), Some(bytes), "{name}");
+        assert_eq!(reencode(longer.freeze()), Some(bytes), "{name}");
     }
-    for (name, at) in [("append entries", 1), ("snapshot frame", 0)] {
-        let (_, bytes, again) = all().into_iter().find(|(found, ..)| found == name).unwrap();
-        let head = usize::from(u16::from_be_bytes([bytes[at], bytes[at + 1]]));
-        let grown = u16::try_from(head + 3).unwrap().to_be_bytes();
-        let longer = [&bytes[..at], &grown, &bytes[at + 2..at + 2 + head], b"new", &bytes[at + 2 + head..]].concat();
-        assert_eq!(again(longer.into()), Some(bytes), "{name}");
+    for (name, offset) in [("append entries", 1), ("snapshot frame", 0)] {
+        let (_, bytes, reencode) = all().into_iter().find(|(found, ..)| found == name).unwrap();
+        let header_len = usize::from(u16::from_be_bytes([bytes[offset], bytes[offset + 1]]));
+        let grown = u16::try_from(header_len + 3).unwrap().to_be_bytes();
+        let longer = [
+            &bytes[..offset],
+            &grown,
+            &bytes[offset + 2..offset + 2 + header_len],
+            b"new",
+            &bytes[offset + 2 + header_len..],
+        ]
+        .concat();
+        assert_eq!(reencode(longer.into()), Some(bytes), "{name}");
     }
 }
 
 /// A cut in the middle of a field or of a head is found. One between two fields cannot be: there TLS and the frame's length are the check.
 #[test]
-fn no_cut_is_taken_for_the_whole() {
-    for (name, bytes, again) in all() {
+fn truncated_body_never_decodes_as_the_original() {
+    for (name, bytes, reencode) in all() {
         for length in 0..bytes.len() {
-            let cut = again(bytes.slice(..length));
-            assert!(cut.as_ref() != Some(&bytes), "{name} of {length} bytes");
+            let truncated = reencode(bytes.slice(..length));
+            assert!(truncated.as_ref() != Some(&bytes), "{name} of {length} bytes");
             if name.starts_with("append ") {
-                assert_eq!(cut, None, "{name} of {length} bytes");
+                assert_eq!(truncated, None, "{name} of {length} bytes");
             }
         }
     }
 }
 
 #[test]
-fn bodies_that_say_nothing_are_no_answers() {
-    let unread = |name: &str| name.contains(" answer") || name.starts_with("appended") || name == "vote" || name == "members ask";
+fn empty_body_is_not_a_valid_response() {
+    let must_fail = |name: &str| name.contains(" answer") || name.starts_with("appended") || name == "vote" || name == "members ask";
     let listed = all();
-    let asked: Vec<_> = listed
+    let cases: Vec<_> = listed
         .iter()
-        .filter(|(name, ..)| unread(name) && !name.starts_with("wait") && !name.starts_with("checkpoints"))
+        .filter(|(name, ..)| must_fail(name) && !name.starts_with("wait") && !name.starts_with("checkpoints"))
         .collect();
-    assert!(asked.len() > 20);
-    for (name, _, again) in asked {
-        assert_eq!(again(Bytes::new()), None, "{name}");
+    assert!(cases.len() > 20);
+    for (name, _, reencode) in cases {
+        assert_eq!(reencode(Bytes::new()), None, "{name}");
     }
 }

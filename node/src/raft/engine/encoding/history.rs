@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-/// Asks for changes of a tenant, or where a moment lies in them. Answered by [`HistoryAnswer`].
+/// Asks for changes of a tenant, or where a moment lies in them. Answered by [`HistoryResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct HistoryCall {
+pub(crate) struct HistoryRequest {
     /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     #[prost(uint32, tag = "2")]
     pub(crate) tenant: u32,
     #[prost(string, tag = "3")]
@@ -20,15 +20,15 @@ pub(crate) struct HistoryCall {
     pub(crate) before_ms: Option<u64>,
     /// At most so many …
     #[prost(uint64, tag = "6")]
-    pub(crate) changes: u64,
+    pub(crate) max_changes: u64,
     /// … and so many bytes of them.
     #[prost(uint64, tag = "7")]
-    pub(crate) bytes: u64,
+    pub(crate) max_bytes: u64,
 }
 
 /// What the member has.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct HistoryAnswer {
+pub(crate) struct HistoryResponse {
     /// Frames as in the files of history, with the mark of how far they go. Empty: it has not all of what was asked for.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) batch: Bytes,

@@ -1,4 +1,4 @@
-//! The bytes of a membership: in the log, and in the state machine's rows. [`MEMBERSHIP`], then a message with numbered fields.
+//! The bytes of a membership: in the log, and in the state machine's rows. [`MEMBERSHIP_FORMAT`], then a message with numbered fields.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,11 @@ use bytes::{Buf, Bytes, BytesMut};
 use kvfleet_api::admin::MemberAddress;
 use prost::Message as _;
 
-use super::fields::{Read, Unreadable, take};
+use super::fields::{WireError, WireResult, decode_message};
 use crate::raft::engine::types::{Member, Membership, members};
 
 /// The first byte of a membership, format 2.
-const MEMBERSHIP: u8 = 0x82;
+const MEMBERSHIP_FORMAT: u8 = 0x82;
 
 /// Equal memberships are equal bytes: sets and maps are in the order of their ids.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -51,7 +51,7 @@ impl From<&MemberAddress> for MemberField {
 
 impl MemberField {
     /// Whether it votes is not sent: the call says what becomes of it.
-    pub(super) fn address(self, voter: bool) -> MemberAddress {
+    pub(super) fn into_address(self, voter: bool) -> MemberAddress {
         let MemberField { id, name, peer } = self;
         MemberAddress { id, name, peer, voter }
     }
@@ -65,20 +65,20 @@ pub(crate) fn encode_membership(membership: &Membership) -> Bytes {
         configurations: membership.get_joint_config().iter().map(voters).collect(),
         members: members(membership).iter().map(Into::into).collect(),
     };
-    let mut bytes = BytesMut::from(&[MEMBERSHIP][..]);
+    let mut bytes = BytesMut::from(&[MEMBERSHIP_FORMAT][..]);
     message.encode_raw(&mut bytes);
     bytes.freeze()
 }
 
-pub(crate) fn decode_membership(mut bytes: Bytes) -> Read<Membership> {
+pub(crate) fn decode_membership(mut bytes: Bytes) -> WireResult<Membership> {
     let format = bytes.try_get_u8()?;
-    if format != MEMBERSHIP {
-        return Err(Unreadable::unknown("membership format", format));
+    if format != MEMBERSHIP_FORMAT {
+        return Err(WireError::unknown("membership format", format));
     }
-    let MembershipMessage { configurations, members } = take(bytes)?;
+    let MembershipMessage { configurations, members } = decode_message(bytes)?;
     let configurations = configurations.into_iter().map(|Voters { ids }| ids.into_iter().collect()).collect();
     let member = |MemberField { id, name, peer }| (id, Member { name, peer });
     let members: BTreeMap<_, _> = members.into_iter().map(member).collect();
     // A voter without an address, or no voters at all: no version writes that.
-    Membership::new(configurations, members).map_err(|_| Unreadable::unknown("voters", 0_u64))
+    Membership::new(configurations, members).map_err(|_| WireError::unknown("voters", 0_u64))
 }

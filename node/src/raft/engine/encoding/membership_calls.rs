@@ -6,16 +6,16 @@ use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
 
 use super::{
-    fields::{Body, LogIdField, Read, Unreadable, put, take},
+    fields::{LogIdField, RpcBody, WireError, WireResult, decode_message, encode_message},
     membership::{MemberField, decode_membership, encode_membership},
-    said::{Answer, Said},
+    reply::{ReplyCodec, RpcReply},
 };
 use crate::raft::engine::types::{LogId, Membership};
 use crate::raft::error::{MembershipError, MembershipRefusal};
 
 /// A wish for another membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum MemberChange {
     /// Send it the log; it does not vote. It must be running and blank: a member that left is never taken back under its old id.
     AddLearner(MemberAddress),
     /// Let a learner that is caught up vote.
@@ -38,38 +38,38 @@ pub enum Change {
     },
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for MemberChange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Change::AddLearner(member) => write!(formatter, "adding {} ({})", member.name, member.id),
-            Change::Promote { id } => write!(formatter, "promoting {id}"),
-            Change::Remove { id } => write!(formatter, "removing {id}"),
-            Change::Replace { old, new } => write!(formatter, "replacing {old} by {} ({})", new.name, new.id),
+            MemberChange::AddLearner(member) => write!(formatter, "adding {} ({})", member.name, member.id),
+            MemberChange::Promote { id } => write!(formatter, "promoting {id}"),
+            MemberChange::Remove { id } => write!(formatter, "removing {id}"),
+            MemberChange::Replace { old, new } => write!(formatter, "replacing {old} by {} ({})", new.name, new.id),
         }
     }
 }
 
 /// A question about the membership, or a change of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum MembershipCall {
-    /// Answered by [`KnownMembership`].
-    Ask,
-    /// Answered by [`ChangeAnswer`].
+pub(crate) enum MembershipRequest {
+    /// Answered by [`CommittedMembership`].
+    Get,
+    /// Answered by [`ChangeResponse`].
     Change {
         /// How long the asker still waits.
-        patience_ms: u32,
+        timeout_ms: u32,
         /// What is wished for.
-        change: Change,
+        change: MemberChange,
     },
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct CallMessage {
+struct RequestMessage {
     /// 1 who belongs to it? 2 add a learner, 3 promote, 4 remove, 5 replace.
     #[prost(uint32, tag = "1")]
-    what: u32,
+    kind: u32,
     #[prost(uint32, tag = "2")]
-    patience_ms: u32,
+    timeout_ms: u32,
     /// Whom to promote, remove or replace.
     #[prost(fixed64, tag = "3")]
     id: u64,
@@ -78,74 +78,74 @@ struct CallMessage {
     member: Option<MemberField>,
 }
 
-impl Body for MembershipCall {
+impl RpcBody for MembershipRequest {
     fn encode(&self) -> Bytes {
-        let (patience_ms, change) = match self {
-            MembershipCall::Ask => (0, None),
-            MembershipCall::Change { patience_ms, change } => (*patience_ms, Some(change)),
+        let (timeout_ms, change) = match self {
+            MembershipRequest::Get => (0, None),
+            MembershipRequest::Change { timeout_ms, change } => (*timeout_ms, Some(change)),
         };
-        let (what, id, member) = match change {
+        let (kind, id, member) = match change {
             None => (1, 0, None),
-            Some(Change::AddLearner(member)) => (2, 0, Some(member)),
-            Some(Change::Promote { id }) => (3, *id, None),
-            Some(Change::Remove { id }) => (4, *id, None),
-            Some(Change::Replace { old, new }) => (5, *old, Some(new)),
+            Some(MemberChange::AddLearner(member)) => (2, 0, Some(member)),
+            Some(MemberChange::Promote { id }) => (3, *id, None),
+            Some(MemberChange::Remove { id }) => (4, *id, None),
+            Some(MemberChange::Replace { old, new }) => (5, *old, Some(new)),
         };
-        put(&CallMessage {
-            what,
-            patience_ms,
+        encode_message(&RequestMessage {
+            kind,
+            timeout_ms,
             id,
             member: member.map(Into::into),
         })
     }
 
-    fn decode(bytes: Bytes) -> Read<Self> {
-        let message: CallMessage = take(bytes)?;
-        let (patience_ms, id) = (message.patience_ms, message.id);
+    fn decode(bytes: Bytes) -> WireResult<Self> {
+        let message: RequestMessage = decode_message(bytes)?;
+        let (timeout_ms, id) = (message.timeout_ms, message.id);
         // What is added is a learner at first.
-        let member = message.member.map(|member| member.address(false));
-        let member = member.ok_or(Unreadable::Missing { field: "member" });
-        let change = match message.what {
-            1 => return Ok(MembershipCall::Ask),
-            2 => Change::AddLearner(member?),
-            3 => Change::Promote { id },
-            4 => Change::Remove { id },
-            5 => Change::Replace { old: id, new: member? },
-            _ => return Err(Unreadable::unknown("call about members", message.what)),
+        let member = message.member.map(|member| member.into_address(false));
+        let member = member.ok_or(WireError::Missing { field: "member" });
+        let change = match message.kind {
+            1 => return Ok(MembershipRequest::Get),
+            2 => MemberChange::AddLearner(member?),
+            3 => MemberChange::Promote { id },
+            4 => MemberChange::Remove { id },
+            5 => MemberChange::Replace { old: id, new: member? },
+            _ => return Err(WireError::unknown("call about members", message.kind)),
         };
-        Ok(MembershipCall::Change { patience_ms, change })
+        Ok(MembershipRequest::Change { timeout_ms, change })
     }
 }
 
 /// The membership that a member knows to be committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KnownMembership {
+pub(crate) struct CommittedMembership {
     /// Where in the log it is; none before there is one.
-    pub(crate) at: Option<LogId>,
+    pub(crate) log_id: Option<LogId>,
     pub(crate) membership: Membership,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct KnownMessage {
+struct CommittedMessage {
     #[prost(message, optional, tag = "1")]
-    at: Option<LogIdField>,
+    log_id: Option<LogIdField>,
     /// As in the log.
     #[prost(bytes = "bytes", tag = "2")]
     membership: Bytes,
 }
 
-impl Body for KnownMembership {
+impl RpcBody for CommittedMembership {
     fn encode(&self) -> Bytes {
-        put(&KnownMessage {
-            at: self.at.map(Into::into),
+        encode_message(&CommittedMessage {
+            log_id: self.log_id.map(Into::into),
             membership: encode_membership(&self.membership),
         })
     }
 
-    fn decode(bytes: Bytes) -> Read<Self> {
-        let KnownMessage { at, membership } = take(bytes)?;
-        Ok(KnownMembership {
-            at: at.map(Into::into),
+    fn decode(bytes: Bytes) -> WireResult<Self> {
+        let CommittedMessage { log_id, membership } = decode_message(bytes)?;
+        Ok(CommittedMembership {
+            log_id: log_id.map(Into::into),
             membership: decode_membership(membership)?,
         })
     }
@@ -153,40 +153,40 @@ impl Body for KnownMembership {
 
 /// What became of a change, or of one attempt at it, here or on the member that was asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeAnswer {
+pub(crate) enum ChangeResponse {
     /// It holds, it was refused, it runs, or it failed permanently.
-    Over(Result<(), MembershipError>),
+    Done(Result<(), MembershipError>),
     /// The member does not lead (any more), or cannot take it at the moment. Changes may be asked for again.
-    Lost,
+    Retry,
 }
 
-impl Answer for ChangeAnswer {
-    fn say(&self) -> Said {
+impl ReplyCodec for ChangeResponse {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            ChangeAnswer::Over(Ok(())) => Said::new(1),
-            ChangeAnswer::Lost | ChangeAnswer::Over(Err(MembershipError::Draining | MembershipError::NoLeader)) => Said::new(2),
-            ChangeAnswer::Over(Err(MembershipError::Refused { refusal, detail })) => {
-                Said::new(3).number(u64::from(refusal.code())).text(detail)
+            ChangeResponse::Done(Ok(())) => RpcReply::new(1),
+            ChangeResponse::Retry | ChangeResponse::Done(Err(MembershipError::Draining | MembershipError::NoLeader)) => RpcReply::new(2),
+            ChangeResponse::Done(Err(MembershipError::Refused { refusal, detail })) => {
+                RpcReply::new(3).number(u64::from(refusal.code())).text(detail)
             }
-            ChangeAnswer::Over(Err(MembershipError::StillRunning(progress))) => Said::new(4).text(progress),
-            ChangeAnswer::Over(Err(MembershipError::Failed(reason))) => Said::new(5).text(reason),
+            ChangeResponse::Done(Err(MembershipError::StillRunning(progress))) => RpcReply::new(4).text(progress),
+            ChangeResponse::Done(Err(MembershipError::Failed(reason))) => RpcReply::new(5).text(reason),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        Ok(ChangeAnswer::Over(match said.what {
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        Ok(ChangeResponse::Done(match reply.kind {
             1 => Ok(()),
-            2 => return Ok(ChangeAnswer::Lost),
+            2 => return Ok(ChangeResponse::Retry),
             3 => {
-                let refusal = u8::try_from(said.number).ok().and_then(MembershipRefusal::from_code);
+                let refusal = u8::try_from(reply.number).ok().and_then(MembershipRefusal::from_code);
                 Err(MembershipError::Refused {
-                    refusal: refusal.ok_or(Unreadable::unknown("refusal of a change", said.number))?,
-                    detail: said.text,
+                    refusal: refusal.ok_or(WireError::unknown("refusal of a change", reply.number))?,
+                    detail: reply.text,
                 })
             }
-            4 => Err(MembershipError::StillRunning(said.text)),
-            5 => Err(MembershipError::Failed(said.text)),
-            _ => return said.unknown("answer to a change"),
+            4 => Err(MembershipError::StillRunning(reply.text)),
+            5 => Err(MembershipError::Failed(reply.text)),
+            _ => return reply.unknown("answer to a change"),
         }))
     }
 }

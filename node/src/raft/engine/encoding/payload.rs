@@ -4,25 +4,25 @@
 use bytes::Bytes;
 
 use super::{
-    fields::Read,
+    fields::WireResult,
     membership::{decode_membership, encode_membership},
 };
-use crate::raft::engine::types::{Data, Payload};
+use crate::raft::engine::types::{EntryData, Payload};
 
 /// Free for a proposal: its bytes are shared.
 pub(crate) fn encode_payload(payload: &Payload) -> Bytes {
     match payload {
         Payload::Blank => Bytes::new(),
-        Payload::Normal(Data(bytes)) => bytes.clone(),
+        Payload::Normal(EntryData(bytes)) => bytes.clone(),
         Payload::Membership(membership) => encode_membership(membership),
     }
 }
 
 /// The payload of an entry that was stored or received.
-pub(crate) fn decode_payload(bytes: Bytes) -> Read<Payload> {
+pub(crate) fn decode_payload(bytes: Bytes) -> WireResult<Payload> {
     match bytes.first() {
         None => Ok(Payload::Blank),
-        Some(1..=0x7f) => Ok(Payload::Normal(Data(bytes))),
+        Some(1..=0x7f) => Ok(Payload::Normal(EntryData(bytes))),
         Some(_) => decode_membership(bytes).map(Payload::Membership),
     }
 }

@@ -3,9 +3,9 @@
 use kvfleet_api::admin::MemberAddress;
 
 use super::{
-    fields::{Read, Unreadable},
+    fields::{WireError, WireResult},
     membership::MemberField,
-    said::{Answer, Said},
+    reply::{ReplyCodec, RpcReply},
 };
 use crate::peer::PeerAddress;
 
@@ -20,30 +20,30 @@ pub struct ReleaseRequest {
     pub name: String,
     /// Only whether the member still belongs to the group.
     #[prost(bool, tag = "3")]
-    pub only_ask: bool,
+    pub check_only: bool,
 }
 
 /// The answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReleaseAnswer {
+pub enum ReleaseResponse {
     /// It may put its data aside, and take the place of `replaces`.
     Granted {
         /// A voter.
         replaces: u64,
     },
     /// Its id does not belong to the group: it may put its data aside, and has no place to take.
-    Left,
+    NotMember,
     /// It is a member and not to be replaced.
-    Member,
+    StillMember,
     /// Ask the leader.
-    Elsewhere(Option<PeerAddress>),
+    NotLeader(Option<PeerAddress>),
     /// Not now, and why.
     Refused(String),
 }
 
 /// What lets a blank member in.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum Admission {
+pub enum JoinCredential {
     /// The place of this member, which a leader has released.
     #[prost(fixed64, tag = "3")]
     Replaces(u64),
@@ -56,101 +56,101 @@ pub enum Admission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
     /// What lets it in.
-    pub by: Admission,
+    pub credential: JoinCredential,
     /// The new member.
-    pub itself: MemberAddress,
+    pub member: MemberAddress,
 }
 
 /// The answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JoinAnswer {
+pub enum JoinResponse {
     /// It votes, in the place of the other.
     Done,
     /// The other has left the group: there is no place to take.
-    NoPlace,
+    NothingToReplace,
     /// There is no leader to be found from here.
-    Elsewhere,
+    NoLeader,
     /// Not now, and why; while it catches up, how far it is.
-    Refused(String),
+    RetryLater(String),
     /// Not now and not later, and why.
-    Never(String),
+    Rejected(String),
 }
 
-impl Answer for ReleaseAnswer {
-    fn say(&self) -> Said {
+impl ReplyCodec for ReleaseResponse {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            ReleaseAnswer::Granted { replaces } => Said::new(1).number(*replaces),
-            ReleaseAnswer::Left => Said::new(2),
-            ReleaseAnswer::Member => Said::new(3),
-            ReleaseAnswer::Elsewhere(leader) => Said {
+            ReleaseResponse::Granted { replaces } => RpcReply::new(1).number(*replaces),
+            ReleaseResponse::NotMember => RpcReply::new(2),
+            ReleaseResponse::StillMember => RpcReply::new(3),
+            ReleaseResponse::NotLeader(leader) => RpcReply {
                 member: leader.clone(),
-                ..Said::new(4)
+                ..RpcReply::new(4)
             },
-            ReleaseAnswer::Refused(reason) => Said::new(5).text(reason),
+            ReleaseResponse::Refused(reason) => RpcReply::new(5).text(reason),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        Ok(match said.what {
-            1 => ReleaseAnswer::Granted { replaces: said.number },
-            2 => ReleaseAnswer::Left,
-            3 => ReleaseAnswer::Member,
-            4 => ReleaseAnswer::Elsewhere(said.member),
-            5 => ReleaseAnswer::Refused(said.text),
-            _ => return said.unknown("answer to a release"),
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        Ok(match reply.kind {
+            1 => ReleaseResponse::Granted { replaces: reply.number },
+            2 => ReleaseResponse::NotMember,
+            3 => ReleaseResponse::StillMember,
+            4 => ReleaseResponse::NotLeader(reply.member),
+            5 => ReleaseResponse::Refused(reply.text),
+            _ => return reply.unknown("answer to a release"),
         })
     }
 }
 
-/// A wish to join. Answered by [`JoinAnswer`].
+/// A wish to join. Answered by [`JoinResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct JoinCall {
+pub(crate) struct JoinMessage {
     /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
-    pub(crate) patience_ms: u32,
+    pub(crate) timeout_ms: u32,
     #[prost(message, optional, tag = "2")]
-    itself: Option<MemberField>,
+    member: Option<MemberField>,
     #[prost(oneof = "Admission", tags = "3, 4")]
-    by: Option<Admission>,
+    credential: Option<JoinCredential>,
 }
 
-impl JoinCall {
-    pub(crate) fn new(patience_ms: u32, JoinRequest { by, itself }: &JoinRequest) -> Self {
-        JoinCall {
-            patience_ms,
-            itself: Some(itself.into()),
-            by: Some(by.clone()),
+impl JoinMessage {
+    pub(crate) fn new(timeout_ms: u32, JoinRequest { credential, member }: &JoinRequest) -> Self {
+        JoinMessage {
+            timeout_ms,
+            member: Some(member.into()),
+            credential: Some(credential.clone()),
         }
     }
 
-    pub(crate) fn request(self) -> Read<JoinRequest> {
+    pub(crate) fn into_request(self) -> WireResult<JoinRequest> {
         Ok(JoinRequest {
             // An earlier program leaves an empty token out.
-            by: self.by.unwrap_or_else(|| Admission::Token(String::new())),
-            itself: self.itself.ok_or(Unreadable::Missing { field: "member" })?.address(true),
+            credential: self.credential.unwrap_or_else(|| JoinCredential::Token(String::new())),
+            member: self.member.ok_or(WireError::Missing { field: "member" })?.into_address(true),
         })
     }
 }
 
-impl Answer for JoinAnswer {
-    fn say(&self) -> Said {
+impl ReplyCodec for JoinResponse {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            JoinAnswer::Done => Said::new(1),
-            JoinAnswer::NoPlace => Said::new(2),
-            JoinAnswer::Elsewhere => Said::new(3),
-            JoinAnswer::Refused(reason) => Said::new(4).text(reason),
-            JoinAnswer::Never(reason) => Said::new(5).text(reason),
+            JoinResponse::Done => RpcReply::new(1),
+            JoinResponse::NothingToReplace => RpcReply::new(2),
+            JoinResponse::NoLeader => RpcReply::new(3),
+            JoinResponse::RetryLater(reason) => RpcReply::new(4).text(reason),
+            JoinResponse::Rejected(reason) => RpcReply::new(5).text(reason),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        Ok(match said.what {
-            1 => JoinAnswer::Done,
-            2 => JoinAnswer::NoPlace,
-            3 => JoinAnswer::Elsewhere,
-            4 => JoinAnswer::Refused(said.text),
-            5 => JoinAnswer::Never(said.text),
-            _ => return said.unknown("answer to a wish to join"),
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        Ok(match reply.kind {
+            1 => JoinResponse::Done,
+            2 => JoinResponse::NothingToReplace,
+            3 => JoinResponse::NoLeader,
+            4 => JoinResponse::RetryLater(reply.text),
+            5 => JoinResponse::Rejected(reply.text),
+            _ => return reply.unknown("answer to a wish to join"),
         })
     }
 }

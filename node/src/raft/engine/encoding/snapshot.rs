@@ -9,22 +9,22 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::{
-    fields::{Body, Read, Unreadable, required, take_head},
-    said::{Answer, Said},
+    fields::{RpcBody, WireError, WireResult, required, take_header},
+    reply::{ReplyCodec, RpcReply},
 };
 use crate::raft::engine::types::{Vote, vote};
 
-const HEAD_BYTES: usize = 30;
+const HEADER_BYTES: usize = 30;
 
 /// A step of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SnapshotCall {
+pub(crate) struct SnapshotRequest {
     /// The sender's.
     pub(crate) vote: Vote,
     /// Chosen by the sender, another one for each attempt.
-    pub(crate) transfer: u64,
+    pub(crate) transfer_id: u64,
     /// From 0, without a gap.
-    pub(crate) number: u32,
+    pub(crate) sequence: u32,
     pub(crate) step: SnapshotStep,
 }
 
@@ -36,40 +36,40 @@ pub(crate) enum SnapshotStep {
     Install,
 }
 
-impl Body for SnapshotCall {
+impl RpcBody for SnapshotRequest {
     fn encode(&self) -> Bytes {
-        let SnapshotCall {
+        let SnapshotRequest {
             vote,
-            transfer,
-            number,
+            transfer_id,
+            sequence,
             step,
         } = self;
         let (step, frame) = match step {
             SnapshotStep::Frame(frame) => (0, frame.as_ref()),
             SnapshotStep::Install => (1, &[][..]),
         };
-        let mut bytes = BytesMut::with_capacity(2 + HEAD_BYTES + frame.len());
-        bytes.put_u16(u16::try_from(HEAD_BYTES).expect("it is 30"));
+        let mut bytes = BytesMut::with_capacity(2 + HEADER_BYTES + frame.len());
+        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("it is 30"));
         bytes.put_u64(vote.leader_id.term);
         bytes.put_u64(vote.leader_id.voted_for);
         bytes.put_u8(u8::from(vote.committed));
-        bytes.put_u64(*transfer);
-        bytes.put_u32(*number);
+        bytes.put_u64(*transfer_id);
+        bytes.put_u32(*sequence);
         bytes.put_u8(step);
         bytes.put_slice(frame);
         bytes.freeze()
     }
 
-    fn decode(mut bytes: Bytes) -> Read<Self> {
-        let mut head = take_head(&mut bytes)?;
-        Ok(SnapshotCall {
-            vote: vote(head.try_get_u64()?, head.try_get_u64()?, head.try_get_u8()? != 0),
-            transfer: head.try_get_u64()?,
-            number: head.try_get_u32()?,
-            step: match head.try_get_u8()? {
+    fn decode(mut bytes: Bytes) -> WireResult<Self> {
+        let mut header = take_header(&mut bytes)?;
+        Ok(SnapshotRequest {
+            vote: vote(header.try_get_u64()?, header.try_get_u64()?, header.try_get_u8()? != 0),
+            transfer_id: header.try_get_u64()?,
+            sequence: header.try_get_u32()?,
+            step: match header.try_get_u8()? {
                 0 => SnapshotStep::Frame(bytes),
                 1 => SnapshotStep::Install,
-                value => return Err(Unreadable::unknown("snapshot step", value)),
+                value => return Err(WireError::unknown("snapshot step", value)),
             },
         })
     }
@@ -77,9 +77,9 @@ impl Body for SnapshotCall {
 
 /// What the receiver says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SnapshotAnswer {
+pub(crate) enum SnapshotResponse {
     /// The frame is on its way to the disk.
-    Taken,
+    Accepted,
     /// It follows a newer leader.
     HigherVote(Vote),
     /// The transfer is over.
@@ -88,30 +88,30 @@ pub(crate) enum SnapshotAnswer {
     Installed(Vote),
 }
 
-impl Answer for SnapshotAnswer {
-    fn say(&self) -> Said {
+impl ReplyCodec for SnapshotResponse {
+    fn to_reply(&self) -> RpcReply {
         match self {
-            SnapshotAnswer::Taken => Said::new(1),
-            SnapshotAnswer::HigherVote(vote) => Said::new(2).vote(*vote),
-            SnapshotAnswer::Refused(reason) => Said::new(3).text(reason),
-            SnapshotAnswer::Installed(vote) => Said::new(4).vote(*vote),
+            SnapshotResponse::Accepted => RpcReply::new(1),
+            SnapshotResponse::HigherVote(vote) => RpcReply::new(2).vote(*vote),
+            SnapshotResponse::Refused(reason) => RpcReply::new(3).text(reason),
+            SnapshotResponse::Installed(vote) => RpcReply::new(4).vote(*vote),
         }
     }
 
-    fn hear(said: Said) -> Read<Self> {
-        Ok(match said.what {
-            1 => SnapshotAnswer::Taken,
-            2 => SnapshotAnswer::HigherVote(required("vote", said.vote)?),
-            3 => SnapshotAnswer::Refused(said.text),
-            4 => SnapshotAnswer::Installed(required("vote", said.vote)?),
-            _ => return said.unknown("answer to a snapshot"),
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        Ok(match reply.kind {
+            1 => SnapshotResponse::Accepted,
+            2 => SnapshotResponse::HigherVote(required("vote", reply.vote)?),
+            3 => SnapshotResponse::Refused(reply.text),
+            4 => SnapshotResponse::Installed(required("vote", reply.vote)?),
+            _ => return reply.unknown("answer to a snapshot"),
         })
     }
 }
 
 /// The state after some entries, as a number each. Its call has no body.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct CheckpointsAnswer {
+pub(crate) struct CheckpointsResponse {
     #[prost(message, repeated, tag = "1")]
     checkpoints: Vec<CheckpointField>,
 }
@@ -127,25 +127,25 @@ struct CheckpointField {
     digest: Bytes,
 }
 
-impl CheckpointsAnswer {
+impl CheckpointsResponse {
     /// Of indexes, revisions and digests.
-    pub(crate) fn of(checkpoints: impl Iterator<Item = (u64, u64, u128)>) -> Self {
+    pub(crate) fn new(checkpoints: impl Iterator<Item = (u64, u64, u128)>) -> Self {
         let field = |(index, revision, digest): (u64, u64, u128)| CheckpointField {
             index,
             revision,
             digest: Bytes::copy_from_slice(&digest.to_be_bytes()),
         };
-        CheckpointsAnswer {
+        CheckpointsResponse {
             checkpoints: checkpoints.map(field).collect(),
         }
     }
 
     /// Digests by index. One that is no digest is none.
     pub(crate) fn digests(&self) -> impl Iterator<Item = (u64, u128)> {
-        let number = |checkpoint: &CheckpointField| {
+        let parse = |checkpoint: &CheckpointField| {
             let digest = checkpoint.digest.as_ref().try_into().ok()?;
             Some((checkpoint.index, u128::from_be_bytes(digest)))
         };
-        self.checkpoints.iter().filter_map(number)
+        self.checkpoints.iter().filter_map(parse)
     }
 }

@@ -8,25 +8,25 @@ use crate::{
         types::{self, Entry, Payload},
     },
     state::{
-        Applied, Body, Input,
+        CommittedEntry, EntryBody, EntryId,
         codec::entry::{self, Proposals},
     },
 };
 
-pub(crate) fn input(entry: &Entry) -> io::Result<Input> {
+pub(crate) fn input(entry: &Entry) -> io::Result<CommittedEntry> {
     let Entry { log_id, payload } = entry;
-    let id = Applied {
+    let id = EntryId {
         term: log_id.leader_id.term,
         index: log_id.index,
     };
     let body = match payload {
-        Payload::Blank => Body::Blank,
-        Payload::Membership(membership) => Body::Membership(encoding::encode_membership(membership)),
-        Payload::Normal(types::Data(bytes)) => match entry::decode(bytes) {
-            Ok(Proposals::One(proposal)) => Body::Proposal(*proposal),
-            Ok(Proposals::Many(writes)) => Body::Writes(writes),
+        Payload::Blank => EntryBody::Blank,
+        Payload::Membership(membership) => EntryBody::Membership(encoding::encode_membership(membership)),
+        Payload::Normal(types::EntryData(bytes)) => match entry::decode(bytes) {
+            Ok(Proposals::One(proposal)) => EntryBody::Proposal(*proposal),
+            Ok(Proposals::Many(writes)) => EntryBody::Writes(writes),
             Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, format!("log entry {log_id}: {error}"))),
         },
     };
-    Ok(Input { id, body })
+    Ok(CommittedEntry { id, body })
 }

@@ -12,57 +12,57 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::storage::Calls;
+use crate::storage::IoTracker;
 
 /// Shared between the apply thread and its group.
 #[derive(Debug)]
-pub(crate) struct Progress {
-    calls: Arc<Calls>,
+pub(crate) struct ApplyProgress {
+    calls: Arc<IoTracker>,
     /// The number of the last call that was seen under way, and since when. Each question keeps it, at least ten times a second: so much
     /// shorter than it is may a stall look.
-    seen: Mutex<Option<(u64, Instant)>>,
-    waits: AtomicBool,
+    observed: Mutex<Option<(u64, Instant)>>,
+    waiting: AtomicBool,
     closing: Mutex<bool>,
     closed: Condvar,
 }
 
 #[cfg(test)]
-impl Default for Progress {
+impl Default for ApplyProgress {
     fn default() -> Self {
-        Progress::new(Arc::default())
+        ApplyProgress::new(Arc::default())
     }
 }
 
-impl Progress {
-    pub(crate) fn new(calls: Arc<Calls>) -> Self {
-        Progress {
+impl ApplyProgress {
+    pub(crate) fn new(calls: Arc<IoTracker>) -> Self {
+        ApplyProgress {
             calls,
-            seen: Mutex::new(None),
-            waits: AtomicBool::new(false),
+            observed: Mutex::new(None),
+            waiting: AtomicBool::new(false),
             closing: Mutex::new(false),
             closed: Condvar::new(),
         }
     }
 
-    pub(crate) fn set_waits(&self, waits: bool) {
-        self.waits.store(waits, Ordering::Relaxed);
+    pub(crate) fn set_waiting_for_space(&self, waiting: bool) {
+        self.waiting.store(waiting, Ordering::Relaxed);
     }
 
     /// How long the call under way has been waiting for the disk; none between calls, and while there is no space.
-    pub(crate) fn under_way(&self) -> Option<Duration> {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(call) = self.calls.under_way() else {
-            *seen = None;
+    pub(crate) fn stalled_for(&self) -> Option<Duration> {
+        let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(call) = self.calls.pending() else {
+            *observed = None;
             return None;
         };
-        let known = seen.filter(|(number, _)| *number == call.number);
-        let (_, since) = *seen.insert(known.unwrap_or_else(|| (call.number, Instant::now())));
-        Some(since.elapsed().saturating_sub(call.allowance))
+        let same_call = observed.filter(|(number, _)| *number == call.id);
+        let (_, since) = *observed.insert(same_call.unwrap_or_else(|| (call.id, Instant::now())));
+        Some(since.elapsed().saturating_sub(call.extra_time))
     }
 
     /// Whether a batch waits for disk space.
-    pub(crate) fn waits_for_space(&self) -> bool {
-        self.waits.load(Ordering::Relaxed)
+    pub(crate) fn is_waiting_for_space(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed)
     }
 
     /// Ends a wait for space, now and from now on.
@@ -72,8 +72,8 @@ impl Progress {
     }
 
     /// Pauses; false when the group closes.
-    pub(crate) fn pause(&self, pause: Duration) -> bool {
-        let waited = self.closed.wait_timeout_while(self.lock(), pause, |closing| !*closing);
+    pub(crate) fn sleep(&self, duration: Duration) -> bool {
+        let waited = self.closed.wait_timeout_while(self.lock(), duration, |closing| !*closing);
         let (closing, _) = waited.unwrap_or_else(PoisonError::into_inner);
         !*closing
     }

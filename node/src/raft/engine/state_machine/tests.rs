@@ -12,26 +12,26 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    full_disk::{self, Patience},
-    progress::Progress,
+    full_disk::{self, ReopenBackoff},
+    progress::ApplyProgress,
 };
 use crate::{
     changefeed,
     raft::{
-        engine::types::{Data, Entry, Payload, log_id},
+        engine::types::{Entry, EntryData, Payload, log_id},
         tests::commands::{self, put_tenant},
     },
-    state::{Command, Done, Machine, Proposal, Response, Views, codec},
-    storage::{Calls, Direction, FjallStore, KeyRange, Keyspace, Reader, Rows, Store, StoreError, Write},
+    state::{Command, Machine, OpResponse, Proposal, Response, Views, codec},
+    storage::{Direction, FjallStore, IoTracker, KeyRange, Keyspace, Reader, RowWrite, Rows, Store, StoreError},
 };
 
 /// Takes its time for each call, and fails a write when it is told to.
-struct Slow {
+struct SlowStore {
     store: FjallStore,
-    get: Duration,
-    write: Duration,
+    read_delay: Duration,
+    write_delay: Duration,
     /// The write that fails, counted down.
-    fails: Option<u32>,
+    fail_after: Option<u32>,
 }
 
 struct SlowReader(Arc<dyn Reader>, Duration);
@@ -46,31 +46,31 @@ impl Reader for SlowReader {
     }
 }
 
-impl Store for Slow {
-    fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError> {
-        std::thread::sleep(self.write);
-        match self.fails {
+impl Store for SlowStore {
+    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
+        std::thread::sleep(self.write_delay);
+        match self.fail_after {
             Some(0) => {
-                self.fails = None;
+                self.fail_after = None;
                 Err(StoreError::Write {
                     rows: batch.len(),
                     source: fjall::Error::Io(ErrorKind::StorageFull.into()),
                 })
             }
-            left => {
-                self.fails = left.map(|left| left - 1);
+            remaining => {
+                self.fail_after = remaining.map(|remaining| remaining - 1);
                 self.store.write(batch)
             }
         }
     }
     fn reader(&self) -> Arc<dyn Reader> {
-        Arc::new(SlowReader(self.store.reader(), self.get))
+        Arc::new(SlowReader(self.store.reader(), self.read_delay))
     }
     fn persist(&mut self) -> Result<(), StoreError> {
         self.store.persist()
     }
-    fn counted_by(&mut self, calls: &Arc<Calls>) {
-        self.store.counted_by(calls);
+    fn set_io_tracker(&mut self, calls: &Arc<IoTracker>) {
+        self.store.set_io_tracker(calls);
     }
     fn reopen(&mut self) -> Result<(), StoreError> {
         self.store.reopen()
@@ -85,17 +85,17 @@ const STAMP_MS: u64 = 1_700_000_000_000;
 fn entry_of(index: u64, bytes: Bytes) -> Entry {
     Entry {
         log_id: log_id(1, index),
-        payload: Payload::Normal(Data(bytes)),
+        payload: Payload::Normal(EntryData(bytes)),
     }
 }
 
 fn entry(index: u64, command: Command) -> Entry {
-    let stamp_ms = STAMP_MS;
-    entry_of(index, Proposal { stamp_ms, command }.encode())
+    let time_ms = STAMP_MS;
+    entry_of(index, Proposal { time_ms, command }.encode())
 }
 
-fn list(index: u64, commands: impl Iterator<Item = Command>) -> Entry {
-    let proposals: Vec<_> = commands.map(|command| Proposal { stamp_ms: 0, command }.encode()).collect();
+fn multi_write_entry(index: u64, commands: impl Iterator<Item = Command>) -> Entry {
+    let proposals: Vec<_> = commands.map(|command| Proposal { time_ms: 0, command }.encode()).collect();
     let writes = proposals.iter().map(|proposal| (STAMP_MS, proposal));
     entry_of(index, codec::entry::encode(writes))
 }
@@ -105,73 +105,73 @@ fn put(key: &str, bytes: usize) -> Command {
 }
 
 /// A machine over a store that is neither slow nor full yet, and what goes with it.
-struct Applying {
-    machine: Machine<Slow>,
+struct Fixture {
+    machine: Machine<SlowStore>,
     views: Views,
-    progress: Arc<Progress>,
-    patience: Patience,
+    progress: Arc<ApplyProgress>,
+    backoff: ReopenBackoff,
     _directory: tempfile::TempDir,
 }
 
-impl Applying {
+impl Fixture {
     /// With a tenant.
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let (machine, views) = Machine::open(Slow {
+        let (machine, views) = Machine::open(SlowStore {
             store: FjallStore::open(directory.path()).unwrap(),
-            get: Duration::ZERO,
-            write: Duration::ZERO,
-            fails: None,
+            read_delay: Duration::ZERO,
+            write_delay: Duration::ZERO,
+            fail_after: None,
         })
         .unwrap();
-        let mut applying = Applying {
+        let mut fixture = Fixture {
             views,
-            progress: Arc::new(Progress::new(machine.calls())),
+            progress: Arc::new(ApplyProgress::new(machine.calls())),
             machine,
-            patience: Patience::NEW,
+            backoff: ReopenBackoff::NEW,
             _directory: directory,
         };
-        applying.apply(&[entry(1, put_tenant("t", 1))]);
-        applying
+        fixture.apply(&[entry(1, put_tenant("t", 1))]);
+        fixture
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Vec<Response> {
-        full_disk::apply(&mut self.machine, entries, &self.progress, &mut self.patience).unwrap()
+        full_disk::apply(&mut self.machine, entries, &self.progress, &mut self.backoff).unwrap()
     }
 }
 
 /// Applies so many entries over a slow store; answers how long that took, and the longest stall that was seen meanwhile.
-fn apply(get: Duration, write: Duration, entries: u64) -> (Duration, Duration) {
-    let mut applying = Applying::new();
-    let store = applying.machine.store_mut();
-    (store.get, store.write) = (get, write);
+fn measure_stall(read_delay: Duration, write_delay: Duration, entries: u64) -> (Duration, Duration) {
+    let mut fixture = Fixture::new();
+    let store = fixture.machine.store_mut();
+    (store.read_delay, store.write_delay) = (read_delay, write_delay);
     // So that the machine takes the slow reader.
-    applying.apply(&[entry(2, put("k", 1))]);
+    fixture.apply(&[entry(2, put("k", 1))]);
 
-    let over = Arc::new(AtomicBool::new(false));
+    let finished = Arc::new(AtomicBool::new(false));
     let watch = {
-        let (over, progress) = (Arc::clone(&over), Arc::clone(&applying.progress));
+        let (finished, progress) = (Arc::clone(&finished), Arc::clone(&fixture.progress));
         std::thread::spawn(move || {
-            let mut longest = Duration::ZERO;
-            while !over.load(Ordering::Relaxed) {
-                longest = longest.max(progress.under_way().unwrap_or_default());
+            let mut max_stall = Duration::ZERO;
+            while !finished.load(Ordering::Relaxed) {
+                max_stall = max_stall.max(progress.stalled_for().unwrap_or_default());
                 std::thread::sleep(Duration::from_millis(5));
             }
-            longest
+            max_stall
         })
     };
     let entries: Vec<_> = (0..entries).map(|n| entry(3 + n, put(&format!("k{n}"), 1))).collect();
-    let begun = Instant::now();
-    let answers = applying.apply(&entries);
-    let took = begun.elapsed();
-    over.store(true, Ordering::Relaxed);
-    assert_eq!(answers.len(), entries.len());
+    let started = Instant::now();
+    let responses = fixture.apply(&entries);
+    let took = started.elapsed();
+    finished.store(true, Ordering::Relaxed);
+    assert_eq!(responses.len(), entries.len());
     (took, watch.join().unwrap())
 }
 
 #[test]
-fn a_long_batch_of_short_calls_is_no_stall() {
-    let (took, stall) = apply(Duration::from_millis(20), Duration::ZERO, 75);
+fn long_batch_of_short_calls_is_not_a_stall() {
+    let (took, stall) = measure_stall(Duration::from_millis(20), Duration::ZERO, 75);
     assert!(took > Duration::from_millis(1_400), "the batch took {took:?}");
     assert!(
         stall < took / 2,
@@ -180,10 +180,10 @@ fn a_long_batch_of_short_calls_is_no_stall() {
 }
 
 #[test]
-fn a_call_that_does_not_return_is_a_stall() {
-    let (_, read) = apply(Duration::from_millis(600), Duration::ZERO, 1);
+fn hanging_store_call_is_a_stall() {
+    let (_, read) = measure_stall(Duration::from_millis(600), Duration::ZERO, 1);
     assert!(read > Duration::from_millis(400), "a read that took 600 ms was seen for {read:?}");
-    let (_, write) = apply(Duration::ZERO, Duration::from_millis(600), 1);
+    let (_, write) = measure_stall(Duration::ZERO, Duration::from_millis(600), 1);
     assert!(
         write > Duration::from_millis(400),
         "a write that took 600 ms was seen for {write:?}"
@@ -191,26 +191,26 @@ fn a_call_that_does_not_return_is_a_stall() {
 }
 
 /// Applies entries of puts to a store of which the write of one batch finds no space; answers the views, and the revisions of the puts.
-fn apply_failing(entries: &[Entry], fails: u32) -> (Views, Vec<u64>) {
-    let mut applying = Applying::new();
-    applying.machine.store_mut().fails = Some(fails);
-    let answers = applying.apply(entries);
-    let has_failed = applying.machine.store_mut().fails.is_none();
+fn apply_failing(entries: &[Entry], fail_after: u32) -> (Views, Vec<u64>) {
+    let mut fixture = Fixture::new();
+    fixture.machine.store_mut().fail_after = Some(fail_after);
+    let responses = fixture.apply(entries);
+    let has_failed = fixture.machine.store_mut().fail_after.is_none();
     assert!(has_failed, "three batches were written, and one of them failed");
-    let revision = |answer: &Response| match answer.done() {
-        Some(Done::Put(written)) => written.revision,
-        _ => panic!("{answer:?}"),
+    let revision = |response: &Response| match response.single_result() {
+        Some(OpResponse::Put(written)) => written.revision,
+        _ => panic!("{response:?}"),
     };
-    applying.views.latest().scrub().unwrap();
-    (applying.views, answers.iter().map(revision).collect())
+    fixture.views.latest().scrub().unwrap();
+    (fixture.views, responses.iter().map(revision).collect())
 }
 
 /// The batches before keep their answers, and what had no space is applied once.
 #[test]
-fn a_batch_that_is_cut_and_finds_no_space_half_way_answers_everything() {
-    for fails in 0..3 {
+fn split_batch_returns_every_response_after_a_full_disk() {
+    for fail_after in 0..3 {
         let entries: Vec<_> = (0..10).map(|n| entry(2 + n, put(&format!("k{n}"), 4 << 20))).collect();
-        let (views, revisions) = apply_failing(&entries, fails);
+        let (views, revisions) = apply_failing(&entries, fail_after);
         assert_eq!(revisions, (2..12).collect::<Vec<_>>());
         assert_eq!(views.latest().revision(), 11);
     }
@@ -219,15 +219,15 @@ fn a_batch_that_is_cut_and_finds_no_space_half_way_answers_everything() {
 /// Entries of many writes beside entries of one, with a failure before, between and behind them: the batch that met the full disk is given
 /// again in whole entries.
 #[test]
-fn entries_of_many_writes_that_find_no_space_are_applied_once() {
-    for fails in 0..3 {
+fn multi_write_entries_are_applied_once_after_a_full_disk() {
+    for fail_after in 0..3 {
         let entries: Vec<_> = (0..9)
             .map(|n| match n % 2 {
-                0 => list(2 + n, (0..4).map(|m| put(&format!("k{n}/{m}"), 1 << 20))),
+                0 => multi_write_entry(2 + n, (0..4).map(|m| put(&format!("k{n}/{m}"), 1 << 20))),
                 _ => entry(2 + n, put(&format!("k{n}"), 4 << 20)),
             })
             .collect();
-        let (views, revisions) = apply_failing(&entries, fails);
+        let (views, revisions) = apply_failing(&entries, fail_after);
         assert_eq!(revisions, (1..=5 * 4 + 4).map(|n| revisions[0] - 1 + n).collect::<Vec<_>>());
         assert_eq!(views.latest().revision(), *revisions.last().unwrap());
     }
@@ -235,43 +235,43 @@ fn entries_of_many_writes_that_find_no_space_are_applied_once() {
 
 /// What was given twice is told once, and what has reached no store is not told.
 #[test]
-fn changes_of_a_batch_that_finds_no_space_are_told_once() {
-    for fails in 0..3 {
-        let mut applying = Applying::new();
+fn changes_are_published_once_after_a_full_disk() {
+    for fail_after in 0..3 {
+        let mut fixture = Fixture::new();
         // A view that is held would keep the store from being opened again.
         let (revision, stamp_ms, tenant) = {
-            let view = applying.views.latest();
-            (view.revision(), view.stamp_ms(), view.tenant("t").unwrap().id)
+            let view = fixture.views.latest();
+            (view.revision(), view.clock_ms(), view.tenant("t").unwrap().id)
         };
         let directory = tempfile::tempdir().unwrap();
-        let bounds = changefeed::Bounds {
+        let bounds = changefeed::HistoryLimits {
             bytes: 1 << 30,
             retention: None,
         };
         let (keeper, feeds) = changefeed::open(
             directory.path().to_owned(),
             bounds,
-            Box::new(applying.views.clone()),
+            Box::new(fixture.views.clone()),
             revision,
             stamp_ms,
         );
-        applying.machine.tell(Box::new(keeper));
-        applying.machine.store_mut().fails = Some(fails);
+        fixture.machine.set_change_sink(Box::new(keeper));
+        fixture.machine.store_mut().fail_after = Some(fail_after);
         let entries: Vec<_> = (0..10).map(|n| entry(2 + n, put(&format!("k{n}"), 4 << 20))).collect();
-        applying.apply(&entries);
-        let follower = feeds.follow(tenant, 1).unwrap();
-        let all = changefeed::Limits {
+        fixture.apply(&entries);
+        let follower = feeds.subscribe(tenant, 1).unwrap();
+        let all = changefeed::ReadLimits {
             changes: 100,
             bytes: u64::MAX,
         };
         // A look passes 32 MiB.
-        let (mut told, mut through) = (Vec::new(), revision);
+        let (mut published, mut through) = (Vec::new(), revision);
         while through < 11 {
-            let page = follower.files().read("", through, all, &|| true).unwrap();
-            told.extend(page.changes.iter().map(|change| change.revision));
+            let page = follower.reader().read("", through, all, &|| true).unwrap();
+            published.extend(page.changes.iter().map(|change| change.revision));
             through = page.through;
         }
-        assert_eq!(told, (2..12).collect::<Vec<_>>(), "batch {fails} has failed");
-        assert_eq!(feeds.figures().lost, 0);
+        assert_eq!(published, (2..12).collect::<Vec<_>>(), "batch {fail_after} has failed");
+        assert_eq!(feeds.stats().lost, 0);
     }
 }

@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::*;
-use crate::raft::{membership::standing::Seen, tests::refused::refused};
+use crate::raft::{membership::progress::PeerProgress, tests::assertions::assert_refused};
 
-const ALIVE: Duration = Duration::from_millis(1_800);
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_800);
 
 fn member(id: u64, voter: bool) -> MemberAddress {
     MemberAddress {
@@ -17,175 +17,175 @@ fn member(id: u64, voter: bool) -> MemberAddress {
 }
 
 /// Member 1 leads at index 5,000; all are heard and have everything.
-fn group(voters: &[u64], learners: &[u64]) -> Standing {
+fn group(voters: &[u64], learners: &[u64]) -> GroupProgress {
     let members: Vec<_> = voters
         .iter()
         .map(|id| member(*id, true))
         .chain(learners.iter().map(|id| member(*id, false)))
         .collect();
-    let seen = Seen {
+    let progress = PeerProgress {
         matched: Some(5_000),
-        heard: Some(Duration::from_millis(40)),
-        ..Seen::default()
+        last_ack: Some(Duration::from_millis(40)),
+        ..PeerProgress::default()
     };
-    Standing {
-        own: 1,
-        others: members
+    GroupProgress {
+        leader: 1,
+        peers: members
             .iter()
-            .map(|member| (member.id, seen))
+            .map(|member| (member.id, progress))
             .filter(|(id, _)| *id != 1)
             .collect::<BTreeMap<_, _>>(),
         members,
         last_log_index: 5_000,
-        alive_within: ALIVE,
+        alive_within: LIVENESS_TIMEOUT,
     }
 }
 
-fn silence(standing: &mut Standing, id: u64) {
-    standing.others.entry(id).or_default().heard = Some(ALIVE + Duration::from_millis(1));
+fn mark_down(group: &mut GroupProgress, id: u64) {
+    group.peers.entry(id).or_default().last_ack = Some(LIVENESS_TIMEOUT + Duration::from_millis(1));
 }
 
-impl Standing {
+impl GroupProgress {
     #[track_caller]
-    fn answers(&self, change: &Change, verdict: Verdict) {
+    fn assert_verdict(&self, change: &MemberChange, verdict: Verdict) {
         assert_eq!(check(self, change), Ok(verdict), "{change}");
     }
 
     #[track_caller]
-    fn refuses(&self, change: &Change, refusal: Refusal, words: &[&str]) {
-        refused(check(self, change), refusal, words);
+    fn assert_refused(&self, change: &MemberChange, refusal: Refusal, words: &[&str]) {
+        assert_refused(check(self, change), refusal, words);
     }
 }
 
 #[test]
-fn a_learner_needs_an_id_a_name_and_an_address_of_its_own() {
+fn learner_needs_a_unique_id_name_and_address() {
     let group = group(&[1, 2, 3], &[]);
-    group.answers(&Change::AddLearner(member(4, false)), Verdict::Go);
-    group.answers(&Change::AddLearner(member(3, false)), Verdict::Holds);
+    group.assert_verdict(&MemberChange::AddLearner(member(4, false)), Verdict::Proceed);
+    group.assert_verdict(&MemberChange::AddLearner(member(3, false)), Verdict::AlreadyDone);
     let mut other = member(3, false);
     other.peer = "elsewhere:7400".to_owned();
-    group.refuses(&Change::AddLearner(other), Refusal::IdTaken, &["m3:7400", "elsewhere:7400"]);
+    group.assert_refused(&MemberChange::AddLearner(other), Refusal::IdTaken, &["m3:7400", "elsewhere:7400"]);
     let mut same_name = member(4, false);
     same_name.name = "m2".to_owned();
-    group.refuses(&Change::AddLearner(same_name), Refusal::AddressTaken, &["m2 (2)", "replace"]);
+    group.assert_refused(&MemberChange::AddLearner(same_name), Refusal::AddressTaken, &["m2 (2)", "replace"]);
     let mut same_address = member(4, false);
     same_address.peer = "m2:7400".to_owned();
-    group.refuses(&Change::AddLearner(same_address), Refusal::AddressTaken, &["m2:7400"]);
+    group.assert_refused(&MemberChange::AddLearner(same_address), Refusal::AddressTaken, &["m2:7400"]);
 }
 
 #[test]
-fn a_learner_votes_when_it_is_caught_up() {
-    let promote = Change::Promote { id: 4 };
+fn learner_is_promoted_only_when_caught_up() {
+    let promote = MemberChange::Promote { id: 4 };
     let mut group = group(&[1, 2, 3], &[4]);
-    group.answers(&promote, Verdict::Go);
-    group.answers(&Change::Promote { id: 3 }, Verdict::Holds);
-    group.refuses(&Change::Promote { id: 9 }, Refusal::NoSuchMember, &["9", "add it"]);
+    group.assert_verdict(&promote, Verdict::Proceed);
+    group.assert_verdict(&MemberChange::Promote { id: 3 }, Verdict::AlreadyDone);
+    group.assert_refused(&MemberChange::Promote { id: 9 }, Refusal::NoSuchMember, &["9", "add it"]);
 
-    let seen = |matched, bytes, lacks_dropped| Seen {
+    let progress = |matched, bytes, needs_snapshot| PeerProgress {
         matched,
-        heard: Some(Duration::ZERO),
+        last_ack: Some(Duration::ZERO),
         bytes,
-        lacks_dropped,
+        needs_snapshot,
     };
-    for (matched, lacks) in [(Some(3_999), "1001 entries"), (None, "5001 entries")] {
-        group.others.insert(4, seen(matched, 0, false));
-        group.refuses(&promote, Refusal::NotCaughtUp, &["m4 (4)", lacks]);
+    for (matched, expected) in [(Some(3_999), "1001 entries"), (None, "5001 entries")] {
+        group.peers.insert(4, progress(matched, 0, false));
+        group.assert_refused(&promote, Refusal::NotCaughtUp, &["m4 (4)", expected]);
     }
-    group.others.insert(4, seen(Some(4_000), CAUGHT_UP_BYTES, false));
-    group.answers(&promote, Verdict::Go);
-    let heavy = seen(Some(4_000), CAUGHT_UP_BYTES + 1, false);
-    let cut_off = seen(Some(4_999), CAUGHT_UP_BYTES, true);
-    for (seen, words) in [
+    group.peers.insert(4, progress(Some(4_000), MAX_LAG_BYTES, false));
+    group.assert_verdict(&promote, Verdict::Proceed);
+    let heavy = progress(Some(4_000), MAX_LAG_BYTES + 1, false);
+    let cut_off = progress(Some(4_999), MAX_LAG_BYTES, true);
+    for (progress, words) in [
         (heavy, ["1000 entries of 4097 KiB", "1000 entries and 4096 KiB"]),
         (cut_off, ["1 entries", "the whole state"]),
     ] {
-        group.others.insert(4, seen);
-        group.refuses(&promote, Refusal::NotCaughtUp, &words);
-        refused(check_replaced(&group, 3, 4), Refusal::NotCaughtUp, &words);
+        group.peers.insert(4, progress);
+        group.assert_refused(&promote, Refusal::NotCaughtUp, &words);
+        assert_refused(check_swap(&group, 3, 4), Refusal::NotCaughtUp, &words);
     }
-    silence(&mut group, 4);
-    group.refuses(&promote, Refusal::NotCaughtUp, &["not heard"]);
+    mark_down(&mut group, 4);
+    group.assert_refused(&promote, Refusal::NotCaughtUp, &["not heard"]);
 }
 
 #[test]
-fn seven_voters_are_the_most() {
+fn voters_are_limited_to_seven() {
     let group = group(&[1, 2, 3, 4, 5, 6, 7], &[8]);
-    group.refuses(&Change::Promote { id: 8 }, Refusal::TooManyVoters, &["7", "remove one"]);
+    group.assert_refused(&MemberChange::Promote { id: 8 }, Refusal::TooManyVoters, &["7", "remove one"]);
 }
 
 #[test]
 fn a_removal_leaves_a_live_quorum() {
-    let remove = |id| Change::Remove { id };
+    let remove = |id| MemberChange::Remove { id };
     let mut three = group(&[1, 2, 3], &[4]);
-    three.answers(&remove(3), Verdict::Go);
+    three.assert_verdict(&remove(3), Verdict::Proceed);
     // A learner counts for no quorum.
-    three.answers(&remove(4), Verdict::Go);
-    three.answers(&remove(9), Verdict::Holds);
-    three.answers(&remove(1), Verdict::HandOver);
-    silence(&mut three, 2);
+    three.assert_verdict(&remove(4), Verdict::Proceed);
+    three.assert_verdict(&remove(9), Verdict::AlreadyDone);
+    three.assert_verdict(&remove(1), Verdict::TransferFirst);
+    mark_down(&mut three, 2);
     // The silent one may go.
-    three.answers(&remove(2), Verdict::Go);
+    three.assert_verdict(&remove(2), Verdict::Proceed);
     let words = ["2 voters", "1 are heard", "2 are needed", "m2 (2)"];
-    three.refuses(&remove(3), Refusal::QuorumAtRisk, &words);
-    three.refuses(&remove(1), Refusal::QuorumAtRisk, &["m2 (2)"]);
-    group(&[1], &[]).refuses(&remove(1), Refusal::LastVoter, &["m1 (1)", "only voter"]);
-    group(&[1], &[2]).refuses(&remove(1), Refusal::LastVoter, &["promote"]);
+    three.assert_refused(&remove(3), Refusal::QuorumAtRisk, &words);
+    three.assert_refused(&remove(1), Refusal::QuorumAtRisk, &["m2 (2)"]);
+    group(&[1], &[]).assert_refused(&remove(1), Refusal::LastVoter, &["m1 (1)", "only voter"]);
+    group(&[1], &[2]).assert_refused(&remove(1), Refusal::LastVoter, &["promote"]);
 }
 
 #[test]
 fn a_promotion_leaves_a_live_quorum() {
     let mut group = group(&[1, 2, 3, 4, 5], &[6]);
-    silence(&mut group, 4);
-    silence(&mut group, 5);
-    let promote = Change::Promote { id: 6 };
+    mark_down(&mut group, 4);
+    mark_down(&mut group, 5);
+    let promote = MemberChange::Promote { id: 6 };
     // Four of six.
-    group.answers(&promote, Verdict::Go);
-    silence(&mut group, 3);
-    group.refuses(&promote, Refusal::QuorumAtRisk, &["6 voters", "3 are heard", "4 are needed"]);
+    group.assert_verdict(&promote, Verdict::Proceed);
+    mark_down(&mut group, 3);
+    group.assert_refused(&promote, Refusal::QuorumAtRisk, &["6 voters", "3 are heard", "4 are needed"]);
 }
 
 #[test]
-fn a_replacement_takes_the_place_of_a_voter() {
-    let replace = |old, new| Change::Replace { old, new };
+fn replacement_swaps_a_voter_for_a_new_member() {
+    let replace = |old, new| MemberChange::Replace { old, new };
     let by_four = |old| replace(old, member(4, false));
     let mut three = group(&[1, 2, 3], &[]);
-    let same_place = MemberAddress { id: 9, ..member(3, false) };
+    let same_address = MemberAddress { id: 9, ..member(3, false) };
     // The address of the one that goes is free.
-    three.answers(&replace(3, same_place.clone()), Verdict::Go);
-    three.refuses(&replace(2, same_place), Refusal::AddressTaken, &["m3 (3)"]);
-    three.answers(&by_four(1), Verdict::HandOver);
+    three.assert_verdict(&replace(3, same_address.clone()), Verdict::Proceed);
+    three.assert_refused(&replace(2, same_address), Refusal::AddressTaken, &["m3 (3)"]);
+    three.assert_verdict(&by_four(1), Verdict::TransferFirst);
     // No other member can lead.
-    group(&[1], &[]).answers(&by_four(1), Verdict::Go);
-    three.refuses(&replace(3, member(3, false)), Refusal::IdTaken, &["new id"]);
-    three.refuses(&by_four(8), Refusal::NoSuchMember, &["8", "m4"]);
-    group(&[1, 2], &[3]).refuses(&by_four(3), Refusal::NoSuchMember, &["does not vote"]);
-    group(&[1, 2, 3, 4], &[]).refuses(&by_four(3), Refusal::NoSuchMember, &["votes already"]);
-    group(&[1, 2, 4], &[]).answers(&by_four(3), Verdict::Holds);
+    group(&[1], &[]).assert_verdict(&by_four(1), Verdict::Proceed);
+    three.assert_refused(&replace(3, member(3, false)), Refusal::IdTaken, &["new id"]);
+    three.assert_refused(&by_four(8), Refusal::NoSuchMember, &["8", "m4"]);
+    group(&[1, 2], &[3]).assert_refused(&by_four(3), Refusal::NoSuchMember, &["does not vote"]);
+    group(&[1, 2, 3, 4], &[]).assert_refused(&by_four(3), Refusal::NoSuchMember, &["votes already"]);
+    group(&[1, 2, 4], &[]).assert_verdict(&by_four(3), Verdict::AlreadyDone);
 
-    silence(&mut three, 3);
+    mark_down(&mut three, 3);
     // The lost one may go.
-    three.answers(&by_four(3), Verdict::Go);
-    silence(&mut three, 2);
+    three.assert_verdict(&by_four(3), Verdict::Proceed);
+    mark_down(&mut three, 2);
     // Two of three: the leader and the new one.
-    three.answers(&by_four(3), Verdict::Go);
+    three.assert_verdict(&by_four(3), Verdict::Proceed);
 
     let mut joined = group(&[1, 2, 3], &[4]);
-    assert_eq!(check_replaced(&joined, 3, 4), Ok(()));
-    silence(&mut joined, 4);
-    assert!(check_replaced(&joined, 3, 4).is_err());
+    assert_eq!(check_swap(&joined, 3, 4), Ok(()));
+    mark_down(&mut joined, 4);
+    assert!(check_swap(&joined, 3, 4).is_err());
 }
 
 #[test]
-fn a_new_member_must_know_the_level_of_the_group() {
+fn new_member_must_support_the_feature_level() {
     let new = member(7, false);
-    let levels = |lowest, highest| Levels {
+    let levels = |lowest, highest| FeatureLevels {
         lowest,
         highest,
-        holds: false,
+        hold_level: false,
     };
-    assert_eq!(admit_member(&new, levels(1, 2), Level(2)), Ok(()));
+    assert_eq!(check_level(&new, levels(1, 2), Level(2)), Ok(()));
     for (lowest, highest) in [(1, 1), (3, 4)] {
-        let answer = admit_member(&new, levels(lowest, highest), Level(2));
-        refused(answer, Refusal::LevelUnknown, &["the group is at feature level 2"]);
+        let result = check_level(&new, levels(lowest, highest), Level(2));
+        assert_refused(result, Refusal::LevelUnknown, &["the group is at feature level 2"]);
     }
 }

@@ -8,8 +8,8 @@ use kvfleet_api::tenant::{TenantConfig, TenantLimits};
 use tokio::time::Instant;
 
 use super::{
-    history::{Answer, Asked, Seen},
-    member::Seat,
+    history::{OpResult, ReadResult, Request},
+    member::SimMember,
     world::World,
 };
 use crate::{
@@ -21,7 +21,7 @@ const KEYS: u64 = 6;
 const TENANT: &str = "t";
 
 /// Makes the tenant that clients use, if there is none.
-pub(super) async fn make_tenant(group: &Group, view: &View, world: &World) {
+pub(super) async fn ensure_tenant(group: &Group, view: &View, world: &World) {
     if view.tenant(TENANT).is_some() {
         return;
     }
@@ -38,67 +38,67 @@ pub(super) async fn make_tenant(group: &Group, view: &View, world: &World) {
         name: TENANT.to_owned(),
         config,
     };
-    let answer = group.propose(put, Instant::now() + Duration::from_secs(2)).await;
-    world.note(format!("tenant: {answer:?}"));
+    let result = group.propose(put, Instant::now() + Duration::from_secs(2)).await;
+    world.trace(format!("tenant: {result:?}"));
 }
 
-pub(super) async fn run(group: Group, seat: Arc<Seat>, life: u64, number: usize) {
-    let world = Arc::clone(seat.world());
-    let name = format!("c{}.{life}.{number}", seat.at);
-    let mut dice = Rng::with_seed(seat.seed() ^ (life << 24) ^ ((seat.at as u64) << 16) ^ ((number as u64) << 20) ^ 0x5eed);
+pub(super) async fn run(group: Group, member: Arc<SimMember>, incarnation: u64, number: usize) {
+    let world = Arc::clone(member.world());
+    let name = format!("c{}.{incarnation}.{number}", member.idx);
+    let mut rng = Rng::with_seed(member.seed() ^ (incarnation << 24) ^ ((member.idx as u64) << 16) ^ ((number as u64) << 20) ^ 0x5eed);
     let mut sequence = 0;
-    while !world.is_quiet() {
-        tokio::time::sleep(Duration::from_millis(1 + dice.u64(..40))).await;
-        let Some(tenant) = known_tenant(&group) else { continue };
+    while !world.clients_stopped() {
+        tokio::time::sleep(Duration::from_millis(1 + rng.u64(..40))).await;
+        let Some(tenant) = find_tenant(&group) else { continue };
         sequence += 1;
-        ask(&group, &seat, tenant, &mut dice, format!("{name}.{sequence}")).await;
+        send_request(&group, &member, tenant, &mut rng, format!("{name}.{sequence}")).await;
     }
 }
 
-fn known_tenant(group: &Group) -> Option<TenantId> {
+fn find_tenant(group: &Group) -> Option<TenantId> {
     let point = group.local_read().ok()?;
     point.view.tenant(TENANT).map(|tenant| tenant.id)
 }
 
-async fn ask(group: &Group, seat: &Seat, tenant: TenantId, dice: &mut Rng, name: String) {
-    let world = seat.world();
-    let key = format!("k{}", dice.u64(..KEYS));
-    let deadline = Instant::now() + Duration::from_millis(300 + dice.u64(..3000));
-    let asked = match dice.u64(..100) {
-        0..45 => Asked::Write(put(tenant, &key, &name, dice)),
-        45..55 => Asked::Write(Command::one(
+async fn send_request(group: &Group, member: &SimMember, tenant: TenantId, rng: &mut Rng, name: String) {
+    let world = member.world();
+    let key = format!("k{}", rng.u64(..KEYS));
+    let deadline = Instant::now() + Duration::from_millis(300 + rng.u64(..3000));
+    let request = match rng.u64(..100) {
+        0..45 => Request::Write(random_put(tenant, &key, &name, rng)),
+        45..55 => Request::Write(Command::single(
             tenant,
             Operation::Delete(Delete {
                 key: key.clone(),
-                condition: condition(group, tenant, &key, dice),
+                condition: random_condition(group, tenant, &key, rng),
             }),
         )),
-        55..85 => Asked::Read { key: key.clone() },
-        85..99 => Asked::LocalRead { key: key.clone() },
+        55..85 => Request::Read { key: key.clone() },
+        85..99 => Request::LocalRead { key: key.clone() },
         _ => {
             let outcome = group.transfer_leadership(deadline).await;
-            world.note(format!("{name} asks for another leader: {outcome:?}"));
+            world.trace(format!("{name} asks for another leader: {outcome:?}"));
             return;
         }
     };
-    let number = world.state().history.ask(seat.at, asked.clone(), world.tick());
-    world.note(format!("{name} asks: {}", describe(&asked)));
-    let answer = match asked {
-        Asked::Write(command) => match group.propose(command, deadline).await {
-            Ok(response) => Answer::Written(response),
-            Err(error) => Answer::Refused(error),
+    let number = world.state().history.invoke(member.idx, request.clone(), world.tick());
+    world.trace(format!("{name} asks: {}", describe(&request)));
+    let result = match request {
+        Request::Write(command) => match group.propose(command, deadline).await {
+            Ok(response) => OpResult::Written(response),
+            Err(error) => OpResult::Rejected(error),
         },
-        Asked::Read { key } => match linearizable_point(group, tenant, deadline).await {
-            Ok(point) => Answer::Found(look(&point, tenant, &key)),
-            Err(_) => Answer::Unread,
+        Request::Read { key } => match linearizable_point(group, tenant, deadline).await {
+            Ok(point) => OpResult::Found(read_key(&point, tenant, &key)),
+            Err(_) => OpResult::ReadFailed,
         },
-        Asked::LocalRead { key } => match group.local_read() {
-            Ok(point) => Answer::Found(look(&point, tenant, &key)),
-            Err(_) => Answer::Unread,
+        Request::LocalRead { key } => match group.local_read() {
+            Ok(point) => OpResult::Found(read_key(&point, tenant, &key)),
+            Err(_) => OpResult::ReadFailed,
         },
     };
-    world.note(format!("{name} is told: {answer:?}"));
-    world.state().history.answer(number, world.tick(), answer);
+    world.trace(format!("{name} is told: {result:?}"));
+    world.state().history.complete(number, world.tick(), result);
 }
 
 /// The point at which the data port reads for this tenant.
@@ -110,25 +110,25 @@ async fn linearizable_point(group: &Group, tenant: TenantId, deadline: Instant) 
     Ok(point)
 }
 
-fn describe(asked: &Asked) -> String {
-    match asked {
-        Asked::Write(command) => match command.operation() {
+fn describe(request: &Request) -> String {
+    match request {
+        Request::Write(command) => match command.single_operation() {
             Some(Operation::Put(Put { key, ttl, condition, .. })) => format!("put {key} {ttl:?} {condition:?}"),
             Some(Operation::Delete(Delete { key, condition })) => format!("delete {key} {condition:?}"),
             _ => format!("{command:?}"),
         },
-        Asked::Read { key } => format!("read {key}"),
-        Asked::LocalRead { key } => format!("read {key} here"),
+        Request::Read { key } => format!("read {key}"),
+        Request::LocalRead { key } => format!("read {key} here"),
     }
 }
 
 /// What a read finds.
-pub(super) fn look(point: &ReadPoint, tenant: TenantId, key: &str) -> Seen {
+pub(super) fn read_key(point: &ReadPoint, tenant: TenantId, key: &str) -> ReadResult {
     let record = point.view.get(tenant, key, point.now_ms).unwrap().map(|record| {
         let value = String::from_utf8(record.value.to_vec()).unwrap();
         (value, record.revision, record.expires_at_ms)
     });
-    Seen {
+    ReadResult {
         revision: point.view.revision(),
         applied: point.view.applied().map_or(0, |applied| applied.index),
         now_ms: point.now_ms,
@@ -136,25 +136,25 @@ pub(super) fn look(point: &ReadPoint, tenant: TenantId, key: &str) -> Seen {
     }
 }
 
-fn put(tenant: TenantId, key: &str, value: &str, dice: &mut Rng) -> Command {
+fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Command {
     // Some end while things go wrong, some would only if time jumped.
-    let ttl = match dice.u64(..8) {
-        0 | 1 => Ttl::For(1_000 + dice.u64(..2_000)),
+    let ttl = match rng.u64(..8) {
+        0 | 1 => Ttl::For(1_000 + rng.u64(..2_000)),
         2 => Ttl::For(12_000),
         3 => Ttl::For(3_600_000),
         _ => Ttl::Never,
     };
-    let condition = match dice.u64(..6) {
+    let condition = match rng.u64(..6) {
         0 => Condition::Absent,
         1 => Condition::Present,
         _ => Condition::None,
     };
-    Command::one(
+    Command::single(
         tenant,
         Operation::Put(Put {
             key: key.to_owned(),
             // Unique, and of a length that fills segments.
-            value: Bytes::from(format!("{value}:{}", "x".repeat(dice.u64(..300) as usize))),
+            value: Bytes::from(format!("{value}:{}", "x".repeat(rng.u64(..300) as usize))),
             kind: Kind::String,
             content_type: None,
             metadata: Vec::new(),
@@ -165,10 +165,10 @@ fn put(tenant: TenantId, key: &str, value: &str, dice: &mut Rng) -> Command {
 }
 
 /// Half of the deletions are for the revision that the member knows.
-fn condition(group: &Group, tenant: TenantId, key: &str, dice: &mut Rng) -> Condition {
-    let known = group.local_read().ok().and_then(|point| look(&point, tenant, key).record);
-    match known {
-        Some((_, revision, _)) if dice.u64(..2) == 0 => Condition::Revision(revision),
+fn random_condition(group: &Group, tenant: TenantId, key: &str, rng: &mut Rng) -> Condition {
+    let current = group.local_read().ok().and_then(|point| read_key(&point, tenant, key).record);
+    match current {
+        Some((_, revision, _)) if rng.u64(..2) == 0 => Condition::Revision(revision),
         _ => Condition::None,
     }
 }

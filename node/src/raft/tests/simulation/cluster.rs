@@ -13,19 +13,19 @@ use fastrand::Rng;
 use super::{
     faults::Faults,
     history::Totals,
-    invariants::{self, Final},
-    member::{Seat, id, name},
+    invariants::{self, FinalStatus},
+    member::{SimMember, id, name},
     trace::Trace,
     world::World,
 };
-use crate::{log::fake::Flush, runtime::simulated::Process};
+use crate::{log::fake::FlushMode, runtime::simulated::SimProcess};
 
 /// The turn of the simulated network.
 const TICK: Duration = Duration::from_millis(1);
 /// How long things go wrong, milliseconds.
-const TROUBLE_MS: u64 = 10_000;
+const FAULT_PHASE_MS: u64 = 10_000;
 /// How long forming and healing may take, milliseconds.
-const LIMIT_MS: u64 = 30_000;
+const SETTLE_TIMEOUT_MS: u64 = 30_000;
 
 /// The variable that says what flushes do, and its one value: they are reported done, and are not.
 pub(super) const FLUSHES: &str = "FLUSHES";
@@ -35,16 +35,16 @@ pub(super) const FAULTS: &str = "FAULTS";
 pub(super) const NONE: &str = "none";
 
 /// What a seed has shown.
-pub(super) struct Outcome {
+pub(super) struct SeedReport {
     pub(super) seed: u64,
     pub(super) violation: Option<String>,
     pub(super) trace: Trace,
     pub(super) totals: Totals,
 }
 
-impl Outcome {
+impl SeedReport {
     pub(super) fn print(&self) {
-        self.trace.print_last(number_of_lines());
+        self.trace.print_last(trace_lines());
         println!("seed {}: {}", self.seed, self.totals);
         self.totals.print();
         if let Some(violation) = &self.violation {
@@ -54,19 +54,19 @@ impl Outcome {
     }
 }
 
-fn number_of_lines() -> usize {
+fn trace_lines() -> usize {
     std::env::var("TRACE").ok().and_then(|lines| lines.parse().ok()).unwrap_or(60)
 }
 
 /// Runs one seed.
-pub(super) fn run(seed: u64) -> Outcome {
+pub(super) fn run(seed: u64) -> SeedReport {
     let world = World::new();
-    let ran = catch_unwind(AssertUnwindSafe(|| simulate(seed, &world)));
+    let result = catch_unwind(AssertUnwindSafe(|| simulate(seed, &world)));
     let mut state = world.state();
     let mut totals = state.history.totals();
-    totals.leaders = state.observed.leaders();
-    totals.refused_logs = state.refused.len() as u64;
-    let violation = match ran {
+    totals.leaders = state.observer.leaders();
+    totals.refused_logs = state.damaged_logs.len() as u64;
+    let violation = match result {
         Ok(faults) => {
             totals.faults = faults.count;
             totals.crashes = faults.crashes;
@@ -79,7 +79,7 @@ pub(super) fn run(seed: u64) -> Outcome {
             Some(format!("something panicked: {}", text.unwrap_or_default()))
         }
     };
-    Outcome {
+    SeedReport {
         seed,
         violation,
         trace: std::mem::take(&mut state.trace),
@@ -88,49 +88,49 @@ pub(super) fn run(seed: u64) -> Outcome {
 }
 
 fn simulate(seed: u64, world: &Arc<World>) -> Faults {
-    let mut dice = Rng::with_seed(seed.wrapping_mul(0x2545_F491_4F6C_DD1D).rotate_left(17));
+    let mut rng = Rng::with_seed(seed.wrapping_mul(0x2545_F491_4F6C_DD1D).rotate_left(17));
     let mut faults = Faults::default();
-    let mut cluster = Cluster::new(seed, &mut dice, world);
+    let mut cluster = Cluster::new(seed, &mut rng, world);
     let formed = |cluster: &Cluster<'_>| cluster.all_ready();
-    if !cluster.step_until(LIMIT_MS, formed) {
-        cluster.violation("the group was never formed");
+    if !cluster.step_until(SETTLE_TIMEOUT_MS, formed) {
+        cluster.report_violation("the group was never formed");
         return faults;
     }
-    let calm = std::env::var(FAULTS).is_ok_and(|faults| faults == NONE);
-    let until = world.tick() + TROUBLE_MS;
-    while world.tick() < until && !cluster.is_over() {
-        if !calm {
-            faults.step(&mut cluster, &mut dice, world.tick());
+    let is_settled = std::env::var(FAULTS).is_ok_and(|faults| faults == NONE);
+    let until = world.tick() + FAULT_PHASE_MS;
+    while world.tick() < until && !cluster.has_violation() {
+        if !is_settled {
+            faults.step(&mut cluster, &mut rng, world.tick());
         }
         cluster.step();
     }
     faults.heal(&mut cluster);
-    cluster.note("everything is healed".to_owned());
+    cluster.trace("everything is healed".to_owned());
     cluster.step_by(Duration::from_millis(1_500));
-    world.quiet.store(true, Ordering::Relaxed);
+    world.clients_stopped.store(true, Ordering::Relaxed);
     // For longer than it takes to look at every member again.
-    let calm_for = Cell::new(0);
-    let calm = |cluster: &Cluster<'_>| {
-        calm_for.set(if cluster.is_calm() { calm_for.get() + 1 } else { 0 });
-        calm_for.get() > 100
+    let settled_ms = Cell::new(0);
+    let is_settled = |cluster: &Cluster<'_>| {
+        settled_ms.set(if cluster.is_converged() { settled_ms.get() + 1 } else { 0 });
+        settled_ms.get() > 100
     };
-    if !cluster.step_until(LIMIT_MS, calm) {
-        let standing = format!("{:?}", world.state().standing);
-        cluster.violation(&format!("healed, and no calm within {LIMIT_MS} ms: {standing}"));
+    if !cluster.step_until(SETTLE_TIMEOUT_MS, is_settled) {
+        let status = format!("{:?}", world.state().status);
+        cluster.report_violation(&format!("healed, and no calm within {SETTLE_TIMEOUT_MS} ms: {status}"));
     }
-    if !cluster.is_over() {
-        let last: Final = {
+    if !cluster.has_violation() {
+        let final_status: FinalStatus = {
             let healthy = cluster.healthy();
             let state = world.state();
-            let standing = |at: &usize| Some((*at, state.standing.get(at)?.clone()));
-            healthy.iter().filter_map(standing).collect()
+            let status = |idx: &usize| Some((*idx, state.status.get(idx)?.clone()));
+            healthy.iter().filter_map(status).collect()
         };
         let verified = {
             let state = world.state();
-            invariants::verify(&state.observed, &state.history, &state.crashes, &last)
+            invariants::verify(&state.observer, &state.history, &state.crashes, &final_status)
         };
         if let Err(violation) = verified {
-            cluster.violation(&violation);
+            cluster.report_violation(&violation);
         }
     }
     faults
@@ -139,65 +139,65 @@ fn simulate(seed: u64, world: &Arc<World>) -> Faults {
 /// The members, their machine, and what happens to them from outside.
 pub(super) struct Cluster<'s> {
     pub(super) sim: turmoil::Sim<'s>,
-    pub(super) seats: Vec<Arc<Seat>>,
+    pub(super) members: Vec<Arc<SimMember>>,
     pub(super) world: Arc<World>,
     /// Links that something is wrong with.
-    pub(super) busy: BTreeSet<(usize, usize)>,
+    pub(super) faulty_links: BTreeSet<(usize, usize)>,
     up: Vec<bool>,
 }
 
 impl Cluster<'_> {
-    fn new(seed: u64, dice: &mut Rng, world: &Arc<World>) -> Self {
-        let slowest = Duration::from_millis(1 + dice.u64(..20));
+    fn new(seed: u64, rng: &mut Rng, world: &Arc<World>) -> Self {
+        let max_latency = Duration::from_millis(1 + rng.u64(..20));
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .tick_duration(TICK)
             .simulation_duration(Duration::from_secs(3_600))
             .min_message_latency(Duration::from_micros(100))
-            .max_message_latency(slowest)
+            .max_message_latency(max_latency)
             .tcp_capacity(4_096)
             .enable_random_order()
             .build();
-        let count = match dice.u64(..8) {
+        let count = match rng.u64(..8) {
             0 => 2,
             1 | 2 => 5,
             _ => 3,
         };
-        let seats: Vec<_> = (0..count).map(|at| Seat::new(at, count, seed, Arc::clone(world))).collect();
+        let members: Vec<_> = (0..count).map(|idx| SimMember::new(idx, count, seed, Arc::clone(world))).collect();
         if std::env::var(FLUSHES).is_ok_and(|flushes| flushes == IGNORED) {
-            for seat in &seats {
-                seat.disk.set_flush(Flush::Ignored);
+            for member in &members {
+                member.disk.set_flush(FlushMode::Ignored);
             }
         }
-        for seat in &seats {
-            let seat = Arc::clone(seat);
-            sim.host(name(seat.at), move || Arc::clone(&seat).live());
+        for member in &members {
+            let member = Arc::clone(member);
+            sim.host(name(member.idx), move || Arc::clone(&member).run());
         }
         Cluster {
             sim,
-            up: vec![true; seats.len()],
-            seats,
+            up: vec![true; members.len()],
+            members,
             world: Arc::clone(world),
-            busy: BTreeSet::new(),
+            faulty_links: BTreeSet::new(),
         }
     }
 
-    pub(super) fn note(&self, event: String) {
-        self.world.state().trace.note_at(self.sim.elapsed(), event);
+    pub(super) fn trace(&self, event: String) {
+        self.world.state().trace.push_at(self.sim.elapsed(), event);
     }
 
-    fn violation(&self, violation: &str) {
-        self.note(format!("VIOLATION {violation}"));
+    fn report_violation(&self, violation: &str) {
+        self.trace(format!("VIOLATION {violation}"));
         self.world.state().violation.get_or_insert_with(|| violation.to_owned());
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_violation(&self) -> bool {
         self.world.state().violation.is_some()
     }
 
     pub(super) fn step(&mut self) {
         if let Err(error) = self.sim.step() {
-            self.violation(&format!("a member has ended: {error}"));
+            self.report_violation(&format!("a member has ended: {error}"));
         }
         self.world.now_ms.fetch_add(1, Ordering::Relaxed);
     }
@@ -210,7 +210,7 @@ impl Cluster<'_> {
 
     fn step_until(&mut self, limit_ms: u64, reached: impl Fn(&Self) -> bool) -> bool {
         for _ in 0..limit_ms {
-            if self.is_over() || reached(self) {
+            if self.has_violation() || reached(self) {
                 return true;
             }
             self.step();
@@ -218,72 +218,72 @@ impl Cluster<'_> {
         false
     }
 
-    pub(super) fn is_up(&self, at: usize) -> bool {
-        self.up[at]
+    pub(super) fn is_up(&self, idx: usize) -> bool {
+        self.up[idx]
     }
 
-    pub(super) fn crash(&mut self, at: usize) {
-        self.up[at] = false;
-        self.sim.crash(name(at));
+    pub(super) fn crash(&mut self, idx: usize) {
+        self.up[idx] = false;
+        self.sim.crash(name(idx));
         let mut state = self.world.state();
-        state.standing.remove(&at);
+        state.status.remove(&idx);
         state.crashes.push(self.world.tick());
-        state.history.lose(at);
+        state.history.mark_lost(idx);
         drop(state);
-        self.seats[at].life.lock().unwrap().process = None;
+        self.members[idx].incarnation.lock().unwrap().process = None;
     }
 
-    pub(super) fn start(&mut self, at: usize) {
-        self.note(format!("m{at} is started"));
-        self.up[at] = true;
-        self.sim.bounce(name(at));
+    pub(super) fn start(&mut self, idx: usize) {
+        self.trace(format!("m{idx} is started"));
+        self.up[idx] = true;
+        self.sim.bounce(name(idx));
     }
 
-    pub(super) fn process(&self, at: usize, act: impl FnOnce(&Process)) {
-        if let Some(process) = &self.seats[at].life.lock().unwrap().process {
-            act(process);
+    pub(super) fn with_process(&self, idx: usize, action: impl FnOnce(&SimProcess)) {
+        if let Some(process) = &self.members[idx].incarnation.lock().unwrap().process {
+            action(process);
         }
     }
 
     /// A member that some member takes for the leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let state = self.world.state();
-        let leader = state.standing.values().find_map(|standing| standing.leader)?;
-        (0..self.seats.len()).find(|at| id(*at) == leader)
+        let leader = state.status.values().find_map(|status| status.leader)?;
+        (0..self.members.len()).find(|idx| id(*idx) == leader)
     }
 
-    pub(super) fn set_ahead(&self, at: usize, ahead_ms: i64) {
-        self.seats[at].life.lock().unwrap().ahead_ms = ahead_ms;
-        self.process(at, |process| process.set_ahead(ahead_ms));
+    pub(super) fn set_clock_offset(&self, idx: usize, offset_ms: i64) {
+        self.members[idx].incarnation.lock().unwrap().clock_offset_ms = offset_ms;
+        self.with_process(idx, |process| process.set_clock_offset(offset_ms));
     }
 
     /// Members that have not found their log damaged.
     fn healthy(&self) -> Vec<usize> {
         let state = self.world.state();
-        (0..self.seats.len()).filter(|at| !state.refused.contains_key(at)).collect()
+        (0..self.members.len())
+            .filter(|idx| !state.damaged_logs.contains_key(idx))
+            .collect()
     }
 
     fn all_ready(&self) -> bool {
         let state = self.world.state();
-        (0..self.seats.len()).all(|at| {
-            state
-                .standing
-                .get(&at)
-                .is_some_and(|standing| standing.ready && standing.applied > 2)
-        })
+        (0..self.members.len()).all(|idx| state.status.get(&idx).is_some_and(|status| status.ready && status.applied > 2))
     }
 
     /// One leader, and everything applied everywhere.
-    fn is_calm(&self) -> bool {
+    fn is_converged(&self) -> bool {
         let healthy = self.healthy();
         let state = self.world.state();
-        let mut standing = healthy.iter().map(|at| state.standing.get(at));
-        let Some(Some(first)) = standing.next() else { return false };
-        let calm = |other: Option<&super::world::Standing>| {
+        let mut status = healthy.iter().map(|idx| state.status.get(idx));
+        let Some(Some(first)) = status.next() else { return false };
+        let agrees = |other: Option<&super::world::MemberStatus>| {
             other.is_some_and(|other| {
-                other.leader.is_some() && other.leader == first.leader && other.applied == first.last && other.last == first.last
+                other.leader.is_some()
+                    && other.leader == first.leader
+                    && other.applied == first.last_index
+                    && other.last_index == first.last_index
             })
         };
-        calm(Some(first)) && standing.all(calm) && !state.history.is_open()
+        agrees(Some(first)) && status.all(agrees) && !state.history.has_pending()
     }
 }

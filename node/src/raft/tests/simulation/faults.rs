@@ -10,7 +10,7 @@ use super::{
 };
 
 /// Ends a fault.
-enum End {
+enum Recovery {
     Start(usize),
     Resume(usize),
     Repair(usize, usize),
@@ -22,192 +22,196 @@ enum End {
 /// The faults under way.
 #[derive(Default)]
 pub(super) struct Faults {
-    ends: BTreeMap<(u64, usize), End>,
-    number: usize,
+    recoveries: BTreeMap<(u64, usize), Recovery>,
+    sequence: usize,
     pub(super) count: u64,
     pub(super) crashes: u64,
     pub(super) damaged: u64,
-    next: u64,
+    next_tick: u64,
 }
 
 impl Faults {
     /// What is due in this millisecond.
-    pub(super) fn step(&mut self, cluster: &mut Cluster<'_>, dice: &mut Rng, tick: u64) {
-        while let Some(entry) = self.ends.first_entry().filter(|entry| entry.key().0 <= tick) {
-            end(cluster, entry.remove());
+    pub(super) fn step(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, tick: u64) {
+        while let Some(entry) = self.recoveries.first_entry().filter(|entry| entry.key().0 <= tick) {
+            recover(cluster, entry.remove());
         }
-        if tick < self.next {
+        if tick < self.next_tick {
             return;
         }
-        self.next = tick + 100 + dice.u64(..900);
-        self.begin(cluster, dice, tick);
+        self.next_tick = tick + 100 + rng.u64(..900);
+        self.inject(cluster, rng, tick);
     }
 
     /// Ends everything.
     pub(super) fn heal(&mut self, cluster: &mut Cluster<'_>) {
-        for (_, ending) in std::mem::take(&mut self.ends) {
-            end(cluster, ending);
+        for (_, recovery) in std::mem::take(&mut self.recoveries) {
+            recover(cluster, recovery);
         }
     }
 
-    fn until(&mut self, tick: u64, ending: End) {
-        self.number += 1;
-        self.ends.insert((tick, self.number), ending);
+    fn schedule(&mut self, tick: u64, recovery: Recovery) {
+        self.sequence += 1;
+        self.recoveries.insert((tick, self.sequence), recovery);
     }
 
-    fn begin(&mut self, cluster: &mut Cluster<'_>, dice: &mut Rng, tick: u64) {
+    fn inject(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, tick: u64) {
         self.count += 1;
-        let seats = cluster.seats.len();
-        let at = dice.u64(..seats as u64) as usize;
-        let other = (at + 1 + dice.u64(..seats as u64 - 1) as usize) % seats;
-        let long = tick + 200 + dice.u64(..2_500);
-        match dice.u64(..20) {
-            0..3 => self.crash(cluster, dice, at, long, false),
-            3..6 => self.crash(cluster, dice, at, long, true),
+        let count = cluster.members.len();
+        let idx = rng.u64(..count as u64) as usize;
+        let other = (idx + 1 + rng.u64(..count as u64 - 1) as usize) % count;
+        let ends_at = tick + 200 + rng.u64(..2_500);
+        match rng.u64(..20) {
+            0..3 => self.crash(cluster, rng, idx, ends_at, false),
+            3..6 => self.crash(cluster, rng, idx, ends_at, true),
             6 => {
-                for at in 0..seats {
-                    let until = tick + 50 + dice.u64(..600);
-                    self.crash(cluster, dice, at, until, true);
+                for idx in 0..count {
+                    let until = tick + 50 + rng.u64(..600);
+                    self.crash(cluster, rng, idx, until, true);
                 }
             }
             7..10 => {
-                if cluster.is_up(at) {
-                    cluster.note(format!("m{at} is paused"));
-                    cluster.process(at, |process| process.pause());
-                    self.until(long, End::Resume(at));
+                if cluster.is_up(idx) {
+                    cluster.trace(format!("m{idx} is paused"));
+                    cluster.with_process(idx, |process| process.pause());
+                    self.schedule(ends_at, Recovery::Resume(idx));
                 }
             }
             10..12 => {
-                for other in (0..seats).filter(|other| *other != at) {
-                    self.cut(cluster, at, other, long);
+                for other in (0..count).filter(|other| *other != idx) {
+                    self.partition(cluster, idx, other, ends_at);
                 }
             }
-            12 => self.cut(cluster, at, other, long),
+            12 => self.partition(cluster, idx, other, ends_at),
             13 | 14 => {
-                if cluster.busy.insert(pair(at, other)) {
-                    cluster.note(format!("nothing goes from m{at} to m{other}"));
-                    cluster.sim.partition_oneway(name(at), name(other));
-                    self.until(long, End::Repair(at, other));
+                if cluster.faulty_links.insert(pair(idx, other)) {
+                    cluster.trace(format!("nothing goes from m{idx} to m{other}"));
+                    cluster.sim.partition_oneway(name(idx), name(other));
+                    self.schedule(ends_at, Recovery::Repair(idx, other));
                 }
             }
             15 => {
-                if cluster.busy.insert(pair(at, other)) {
-                    cluster.note(format!("messages between m{at} and m{other} are held up"));
-                    cluster.sim.hold(name(at), name(other));
-                    self.until(tick + 50 + dice.u64(..1_000), End::Release(at, other));
+                if cluster.faulty_links.insert(pair(idx, other)) {
+                    cluster.trace(format!("messages between m{idx} and m{other} are held up"));
+                    cluster.sim.hold(name(idx), name(other));
+                    self.schedule(tick + 50 + rng.u64(..1_000), Recovery::Release(idx, other));
                 }
             }
             16 => {
-                cluster.note("messages are lost".to_owned());
+                cluster.trace("messages are lost".to_owned());
                 cluster.sim.set_fail_rate(0.02);
-                self.until(long, End::FailRate);
+                self.schedule(ends_at, Recovery::FailRate);
             }
             17 | 18 => {
                 // One clock at a time: however many members there are, the shard's time stands one that is wrong.
-                if self.ends.values().any(|end| matches!(end, End::Clock(_))) {
+                if self.recoveries.values().any(|pending| matches!(pending, Recovery::Clock(_))) {
                     return;
                 }
                 // Half of the time the leader's.
-                let at = if dice.u64(..2) == 0 { cluster.leader().unwrap_or(at) } else { at };
-                let ahead = step(dice);
-                cluster.note(format!("the clock of m{at} steps by {ahead} ms"));
-                cluster.set_ahead(at, ahead);
-                self.until(long + 3_000, End::Clock(at));
+                let idx = if rng.u64(..2) == 0 { cluster.leader().unwrap_or(idx) } else { idx };
+                let offset_ms = random_clock_step(rng);
+                cluster.trace(format!("the clock of m{idx} steps by {offset_ms} ms"));
+                cluster.set_clock_offset(idx, offset_ms);
+                self.schedule(ends_at + 3_000, Recovery::Clock(idx));
             }
-            _ => self.damage(cluster, dice, at, long),
+            _ => self.damage(cluster, rng, idx, ends_at),
         }
     }
 
-    fn cut(&mut self, cluster: &mut Cluster<'_>, at: usize, other: usize, until: u64) {
-        if cluster.busy.insert(pair(at, other)) {
-            cluster.note(format!("m{at} and m{other} are cut apart"));
-            cluster.sim.partition(name(at), name(other));
-            self.until(until, End::Repair(at, other));
+    fn partition(&mut self, cluster: &mut Cluster<'_>, idx: usize, other: usize, until: u64) {
+        if cluster.faulty_links.insert(pair(idx, other)) {
+            cluster.trace(format!("m{idx} and m{other} are cut apart"));
+            cluster.sim.partition(name(idx), name(other));
+            self.schedule(until, Recovery::Repair(idx, other));
         }
     }
 
     /// Kills a member, or cuts its power: then of what was not flushed, chance decides.
-    fn crash(&mut self, cluster: &mut Cluster<'_>, dice: &mut Rng, at: usize, until: u64, power: bool) {
-        if !cluster.is_up(at) {
+    fn crash(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, idx: usize, until: u64, power_loss: bool) {
+        if !cluster.is_up(idx) {
             return;
         }
         self.crashes += 1;
-        if power && dice.u64(..2) == 0 {
+        if power_loss && rng.u64(..2) == 0 {
             // In the middle of whatever it writes next.
-            cluster.seats[at].disk.cut_after(dice.u64(..8));
-            cluster.step_by(Duration::from_millis(1 + dice.u64(..3)));
+            cluster.members[idx].disk.cut_power_after(rng.u64(..8));
+            cluster.step_by(Duration::from_millis(1 + rng.u64(..3)));
         }
-        cluster.crash(at);
-        if power {
-            cluster.seats[at].disk.power_cycle(dice);
-            cluster.seats[at].store.power_cycle(dice);
+        cluster.crash(idx);
+        if power_loss {
+            cluster.members[idx].disk.power_cycle(rng);
+            cluster.members[idx].store.power_cycle(rng);
         }
-        cluster.note(format!("m{at} ({:x}) {}", id(at), if power { "loses power" } else { "is killed" }));
-        self.until(until, End::Start(at));
+        cluster.trace(format!(
+            "m{idx} ({:x}) {}",
+            id(idx),
+            if power_loss { "loses power" } else { "is killed" }
+        ));
+        self.schedule(until, Recovery::Start(idx));
     }
 
     /// Kills a member and changes a byte of its log. More than a minority may not be damaged.
-    fn damage(&mut self, cluster: &mut Cluster<'_>, dice: &mut Rng, at: usize, until: u64) {
-        if self.damaged as usize >= (cluster.seats.len() - 1) / 2 || !cluster.is_up(at) || cluster.world.tick() < 3_000 {
+    fn damage(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, idx: usize, until: u64) {
+        if self.damaged as usize >= (cluster.members.len() - 1) / 2 || !cluster.is_up(idx) || cluster.world.tick() < 3_000 {
             return;
         }
-        self.crash(cluster, dice, at, until, false);
-        let disk = &cluster.seats[at].disk;
-        let segments: Vec<_> = crate::log::Disk::names(disk)
+        self.crash(cluster, rng, idx, until, false);
+        let disk = &cluster.members[idx].disk;
+        let segments: Vec<_> = crate::log::Disk::list(disk)
             .unwrap()
             .into_iter()
             .filter(|file| file.ends_with(".seg"))
             .collect();
-        let file = &segments[dice.u64(..segments.len() as u64) as usize];
+        let file = &segments[rng.u64(..segments.len() as u64) as usize];
         let mut bytes = disk.bytes(file);
         let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) as u64 + 1;
-        let place = dice.u64(..used) as usize;
-        bytes[place] ^= 1 << dice.u64(..8);
+        let offset = rng.u64(..used) as usize;
+        bytes[offset] ^= 1 << rng.u64(..8);
         disk.set_bytes(file, &bytes);
         self.damaged += 1;
-        cluster.note(format!("byte {place} of {file} on m{at} changes"));
+        cluster.trace(format!("byte {offset} of {file} on m{idx} changes"));
     }
 }
 
 /// By how much a clock steps, milliseconds.
-fn step(dice: &mut Rng) -> i64 {
-    match dice.u64(..6) {
+fn random_clock_step(rng: &mut Rng) -> i64 {
+    match rng.u64(..6) {
         0 => 10_000,
         1 => -10_000,
         2 => 86_400_000,
         3 => -86_400_000,
-        _ => dice.u64(..20_000) as i64 - 10_000,
+        _ => rng.u64(..20_000) as i64 - 10_000,
     }
 }
 
-fn pair(at: usize, other: usize) -> (usize, usize) {
-    (at.min(other), at.max(other))
+fn pair(idx: usize, other: usize) -> (usize, usize) {
+    (idx.min(other), idx.max(other))
 }
 
-fn end(cluster: &mut Cluster<'_>, ending: End) {
-    match ending {
-        End::Start(at) => cluster.start(at),
-        End::Resume(at) => {
-            cluster.note(format!("m{at} is resumed"));
-            cluster.process(at, |process| process.resume());
+fn recover(cluster: &mut Cluster<'_>, recovery: Recovery) {
+    match recovery {
+        Recovery::Start(idx) => cluster.start(idx),
+        Recovery::Resume(idx) => {
+            cluster.trace(format!("m{idx} is resumed"));
+            cluster.with_process(idx, |process| process.resume());
         }
-        End::Repair(at, other) => {
-            cluster.busy.remove(&pair(at, other));
-            cluster.note(format!("m{at} and m{other} are connected again"));
-            cluster.sim.repair(name(at), name(other));
+        Recovery::Repair(idx, other) => {
+            cluster.faulty_links.remove(&pair(idx, other));
+            cluster.trace(format!("m{idx} and m{other} are connected again"));
+            cluster.sim.repair(name(idx), name(other));
         }
-        End::Release(at, other) => {
-            cluster.busy.remove(&pair(at, other));
-            cluster.note(format!("messages between m{at} and m{other} arrive"));
-            cluster.sim.release(name(at), name(other));
+        Recovery::Release(idx, other) => {
+            cluster.faulty_links.remove(&pair(idx, other));
+            cluster.trace(format!("messages between m{idx} and m{other} arrive"));
+            cluster.sim.release(name(idx), name(other));
         }
-        End::FailRate => {
-            cluster.note("no more messages are lost".to_owned());
+        Recovery::FailRate => {
+            cluster.trace("no more messages are lost".to_owned());
             cluster.sim.set_fail_rate(0.0);
         }
-        End::Clock(at) => {
-            cluster.note(format!("the clock of m{at} is right again"));
-            cluster.set_ahead(at, 0);
+        Recovery::Clock(idx) => {
+            cluster.trace(format!("the clock of m{idx} is right again"));
+            cluster.set_clock_offset(idx, 0);
         }
     }
 }

@@ -14,18 +14,18 @@ use crate::{
 pub(super) struct Operation {
     /// The member that was asked.
     pub(super) member: usize,
-    pub(super) asked: Asked,
+    pub(super) request: Request,
     /// The millisecond in which it was asked.
     pub(super) invoked: u64,
     /// The millisecond in which it was answered, and the answer. None when the answer was lost with the member.
-    pub(super) answered: Option<(u64, Answer)>,
+    pub(super) completed: Option<(u64, OpResult)>,
     /// The member died with the question.
     lost: bool,
 }
 
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "the history of one simulated run is small")]
-pub(super) enum Asked {
+pub(super) enum Request {
     /// A put, a delete or whatever else goes through the log.
     Write(Command),
     /// A linearizable read.
@@ -35,16 +35,16 @@ pub(super) enum Asked {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Answer {
+pub(super) enum OpResult {
     Written(Response),
-    Refused(ProposeError),
-    Found(Seen),
-    Unread,
+    Rejected(ProposeError),
+    Found(ReadResult),
+    ReadFailed,
 }
 
 /// What a read saw.
 #[derive(Clone, Debug)]
-pub(super) struct Seen {
+pub(super) struct ReadResult {
     /// The last revision in the view.
     pub(super) revision: u64,
     /// The last entry in the view.
@@ -55,16 +55,16 @@ pub(super) struct Seen {
     pub(super) record: Option<(String, u64, Option<u64>)>,
 }
 
-impl Answer {
+impl OpResult {
     /// Whether the write may still take effect, or has without any client being told.
     pub(super) fn is_unknown(&self) -> bool {
         match self {
-            Answer::Refused(ProposeError::NoLeader { outcome } | ProposeError::Deadline { outcome }) => *outcome == Outcome::Unknown,
-            Answer::Refused(ProposeError::Failed(_)) => true,
-            Answer::Refused(ProposeError::Draining | ProposeError::TooLarge) => false,
+            OpResult::Rejected(ProposeError::NoLeader { outcome } | ProposeError::Deadline { outcome }) => *outcome == Outcome::Unknown,
+            OpResult::Rejected(ProposeError::Failed(_)) => true,
+            OpResult::Rejected(ProposeError::Draining | ProposeError::TooLarge) => false,
             #[allow(unreachable_patterns)]
-            Answer::Refused(_) => true,
-            Answer::Written(_) | Answer::Found(_) | Answer::Unread => false,
+            OpResult::Rejected(_) => true,
+            OpResult::Written(_) | OpResult::Found(_) | OpResult::ReadFailed => false,
         }
     }
 }
@@ -75,15 +75,15 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn ask(&mut self, member: usize, asked: Asked, invoked: u64) -> usize {
+    pub(super) fn invoke(&mut self, member: usize, request: Request, invoked: u64) -> usize {
         let number = self.operations.len();
         self.operations.insert(
             number,
             Operation {
                 member,
-                asked,
+                request,
                 invoked,
-                answered: None,
+                completed: None,
                 lost: false,
             },
         );
@@ -91,20 +91,20 @@ impl History {
     }
 
     /// A member has crashed.
-    pub(super) fn lose(&mut self, member: usize) {
+    pub(super) fn mark_lost(&mut self, member: usize) {
         for operation in self.operations.values_mut().filter(|operation| operation.member == member) {
-            operation.lost |= operation.answered.is_none();
+            operation.lost |= operation.completed.is_none();
         }
     }
 
     /// Whether an answer is still to come.
-    pub(super) fn is_open(&self) -> bool {
-        self.iter().any(|operation| operation.answered.is_none() && !operation.lost)
+    pub(super) fn has_pending(&self) -> bool {
+        self.iter().any(|operation| operation.completed.is_none() && !operation.lost)
     }
 
-    pub(super) fn answer(&mut self, number: usize, at: u64, answer: Answer) {
+    pub(super) fn complete(&mut self, number: usize, tick: u64, result: OpResult) {
         if let Some(operation) = self.operations.get_mut(&number) {
-            operation.answered = Some((at, answer));
+            operation.completed = Some((tick, result));
         }
     }
 
@@ -115,13 +115,13 @@ impl History {
     pub(super) fn totals(&self) -> Totals {
         let mut totals = Totals::default();
         for operation in self.iter() {
-            let count = match &operation.answered {
+            let count = match &operation.completed {
                 None => &mut totals.unknown,
-                Some((_, answer)) if answer.is_unknown() => &mut totals.unknown,
-                Some((_, Answer::Written(_))) => &mut totals.written,
-                Some((_, Answer::Refused(_) | Answer::Unread)) => &mut totals.refused,
-                Some((_, Answer::Found(_))) => match operation.asked {
-                    Asked::LocalRead { .. } => &mut totals.local_reads,
+                Some((_, result)) if result.is_unknown() => &mut totals.unknown,
+                Some((_, OpResult::Written(_))) => &mut totals.written,
+                Some((_, OpResult::Rejected(_) | OpResult::ReadFailed)) => &mut totals.refused,
+                Some((_, OpResult::Found(_))) => match operation.request {
+                    Request::LocalRead { .. } => &mut totals.local_reads,
                     _ => &mut totals.reads,
                 },
             };
@@ -174,15 +174,15 @@ impl Totals {
 
     /// The numbers as another process has printed them in a line of their own.
     pub(super) fn parse(printed: &str) -> Self {
-        let line = printed.lines().find_map(|line| line.strip_prefix(Self::LINE)).unwrap();
+        let line = printed.lines().find_map(|line| line.strip_prefix(Self::PREFIX)).unwrap();
         serde_json::from_str(line).unwrap()
     }
 
     pub(super) fn print(&self) {
-        println!("{}{}", Self::LINE, serde_json::to_string(self).unwrap());
+        println!("{}{}", Self::PREFIX, serde_json::to_string(self).unwrap());
     }
 
-    const LINE: &str = "totals:";
+    const PREFIX: &str = "totals:";
 
     /// The mix of events that the invariants are worth something for.
     pub(super) fn assert_plausible(&self, seeds: u64) {

@@ -1,46 +1,54 @@
-//! What must hold, one file each. Those of [`Observed`] are checked whenever a member is looked at, those of [`verify`] at the end, when
+//! What must hold, one file each. Those of [`Observer`] are checked whenever a member is looked at, those of [`verify`] at the end, when
 //! everything committed is known.
 
 mod converged;
+pub(super) mod durability;
 mod election_safety;
 mod expired_stays_absent;
 mod expires_in_time;
 mod linearizable;
 mod local_reads_monotonic;
 mod log_matching;
-mod nothing_lost;
-pub(super) mod promises_kept;
-mod reads_true;
-mod refusals_untouched;
+mod no_lost_writes;
+mod reads_match_log;
+mod rejected_not_applied;
 mod state_digests;
 
 use std::collections::BTreeMap;
 
 use self::{election_safety::ElectionSafety, log_matching::LogMatching, state_digests::StateDigests};
-use super::{history::History, store::MemoryStore, world::Standing};
+use super::{history::History, store::MemoryStore, world::MemberStatus};
 use crate::{
     log::Entry,
     raft::engine::{log_store::from_stored, state_machine::input::input},
-    state::{Body, Command, Machine, Response, View},
+    state::{Command, EntryBody, Machine, Response, View},
 };
 
 /// What was seen of all members so far.
 #[derive(Default)]
-pub(super) struct Observed {
+pub(super) struct Observer {
     leaders: ElectionSafety,
     logs: LogMatching,
     digests: StateDigests,
 }
 
-impl Observed {
-    pub(super) fn look(&mut self, at: usize, term: u64, leads: bool, entries: Vec<Entry>, end: u64, digest: u64) -> Result<(), String> {
-        if leads {
-            self.leaders.see(at, term)?;
+impl Observer {
+    pub(super) fn observe(
+        &mut self,
+        idx: usize,
+        term: u64,
+        is_leader: bool,
+        entries: Vec<Entry>,
+        end: u64,
+        digest: u64,
+    ) -> Result<(), String> {
+        if is_leader {
+            self.leaders.observe(idx, term)?;
         }
         for entry in entries {
-            self.logs.see(at, entry)?;
+            self.logs.observe(idx, entry)?;
         }
-        self.digests.see(at, end, digest)
+        self.digests.observe(idx, end, digest)
     }
 
     pub(super) fn leaders(&self) -> u64 {
@@ -75,9 +83,9 @@ impl Replay {
                 .and_then(|entry| input(&entry))
                 .map_err(|error| error.to_string())?;
             let commands = match &input.body {
-                Body::Proposal(proposal) => vec![Some(proposal.command.clone())],
-                Body::Writes(writes) => writes.iter().map(|write| Some(write.command.clone())).collect(),
-                Body::Blank | Body::Membership(_) => vec![None],
+                EntryBody::Proposal(proposal) => vec![Some(proposal.command.clone())],
+                EntryBody::Writes(writes) => writes.iter().map(|write| Some(write.command.clone())).collect(),
+                EntryBody::Blank | EntryBody::Membership(_) => vec![None],
             };
             let responses = machine
                 .apply(vec![input])
@@ -104,31 +112,31 @@ impl Replay {
     }
 
     /// The last step of an entry.
-    fn at(&self, index: u64) -> Option<&Step> {
+    fn step_at(&self, index: u64) -> Option<&Step> {
         let end = self.steps.partition_point(|step| step.index <= index);
         let step = self.steps.get(end.checked_sub(1)?)?;
         (step.index == index).then_some(step)
     }
 
     /// The entries that hold this very command. Values are unique, so a put has one at most.
-    fn of<'r>(&'r self, command: &'r Command) -> impl Iterator<Item = &'r Step> {
+    fn steps_with<'r>(&'r self, command: &'r Command) -> impl Iterator<Item = &'r Step> {
         self.steps.iter().filter(move |step| step.command.as_ref() == Some(command))
     }
 }
 
 /// What all members have come to.
-pub(super) type Final = BTreeMap<usize, Standing>;
+pub(super) type FinalStatus = BTreeMap<usize, MemberStatus>;
 
 /// Checks what can be known only at the end.
-pub(super) fn verify(observed: &Observed, history: &History, crashes: &[u64], last: &Final) -> Result<(), String> {
-    let replay = Replay::new(&observed.logs)?;
-    converged::check(&replay, last)?;
-    nothing_lost::check(&replay, history)?;
-    refusals_untouched::check(&replay, history)?;
+pub(super) fn verify(observer: &Observer, history: &History, crashes: &[u64], final_status: &FinalStatus) -> Result<(), String> {
+    let replay = Replay::new(&observer.logs)?;
+    converged::check(&replay, final_status)?;
+    no_lost_writes::check(&replay, history)?;
+    rejected_not_applied::check(&replay, history)?;
     linearizable::check(history)?;
-    reads_true::check(&replay, history)?;
+    reads_match_log::check(&replay, history)?;
     local_reads_monotonic::check(history)?;
     expired_stays_absent::check(history, crashes)?;
     // A member that has refused its log is none.
-    expires_in_time::check(&replay, history, last.len())
+    expires_in_time::check(&replay, history, final_status.len())
 }

@@ -13,232 +13,234 @@ use turmoil::net::{TcpListener, TcpStream};
 use super::{
     client,
     store::MemoryStore,
-    world::{Standing, World},
+    world::{MemberStatus, World},
 };
 use crate::{
-    log::{Options, Wal, fake::FakeDisk, task::Promised},
+    log::{Wal, WalOptions, fake::FakeDisk, task::AckedState},
     peer::{Transport, TransportSettings, simulated},
     raft::{
         Group,
-        tests::fleet::{CLUSTER, settings_of},
+        tests::test_cluster::{CLUSTER, group_settings},
     },
-    runtime::{self, simulated::Process},
-    state::{Machine, Supported, Views},
+    runtime::{self, simulated::SimProcess},
+    state::{LevelSupport, Machine, Views},
 };
 
 const PORT: u16 = 7000;
 /// How often a member is looked at.
-const LOOK: Duration = Duration::from_millis(20);
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(20);
 /// Clients of one member.
-const CLIENTS: usize = 2;
+const CLIENTS_PER_MEMBER: usize = 2;
 
 /// A member's place: its disk and its name outlive it.
-pub(super) struct Seat {
-    pub(super) at: usize,
+pub(super) struct SimMember {
+    pub(super) idx: usize,
     pub(super) disk: FakeDisk,
     pub(super) store: MemoryStore,
-    pub(super) promised: Arc<Mutex<Promised>>,
-    pub(super) life: Mutex<Life>,
-    seats: usize,
+    pub(super) acked: Arc<Mutex<AckedState>>,
+    pub(super) incarnation: Mutex<Incarnation>,
+    group_size: usize,
     seed: u64,
     world: Arc<World>,
 }
 
 #[derive(Default)]
-pub(super) struct Life {
+pub(super) struct Incarnation {
     pub(super) number: u64,
-    pub(super) process: Option<Arc<Process>>,
-    pub(super) ahead_ms: i64,
+    pub(super) process: Option<Arc<SimProcess>>,
+    pub(super) clock_offset_ms: i64,
     /// The highest term that this member was in for a while, so that it must remember it.
     term: u64,
 }
 
-pub(super) fn name(at: usize) -> String {
-    format!("m{at}")
+pub(super) fn name(idx: usize) -> String {
+    format!("m{idx}")
 }
 
-pub(super) fn id(at: usize) -> u64 {
-    0x1000 + at as u64
+pub(super) fn id(idx: usize) -> u64 {
+    0x1000 + idx as u64
 }
 
-impl Seat {
-    pub(super) fn new(at: usize, seats: usize, seed: u64, world: Arc<World>) -> Arc<Self> {
-        Arc::new(Seat {
-            at,
+impl SimMember {
+    pub(super) fn new(idx: usize, group_size: usize, seed: u64, world: Arc<World>) -> Arc<Self> {
+        Arc::new(SimMember {
+            idx,
             disk: FakeDisk::new(),
             store: MemoryStore::default(),
-            promised: Arc::default(),
-            life: Mutex::default(),
-            seats,
+            acked: Arc::default(),
+            incarnation: Mutex::default(),
+            group_size,
             seed,
             world,
         })
     }
 
     fn members(&self) -> Vec<MemberAddress> {
-        (0..self.seats)
-            .map(|at| MemberAddress {
-                id: id(at),
-                name: name(at),
-                peer: format!("{}:{PORT}", name(at)),
+        (0..self.group_size)
+            .map(|idx| MemberAddress {
+                id: id(idx),
+                name: name(idx),
+                peer: format!("{}:{PORT}", name(idx)),
                 voter: true,
             })
             .collect()
     }
 
     /// A life, until the simulation ends it.
-    pub(super) async fn live(self: Arc<Self>) -> turmoil::Result {
-        let (process, life) = {
-            let mut life = self.life.lock().unwrap();
-            life.number += 1;
-            let seed = self.seed ^ (life.number << 32) ^ (self.at as u64) << 56;
-            let process = Process::new(Arc::clone(&self.world.now_ms), life.ahead_ms, seed);
-            life.process = Some(Arc::clone(&process));
-            (process, life.number)
+    pub(super) async fn run(self: Arc<Self>) -> turmoil::Result {
+        let (process, incarnation) = {
+            let mut incarnation = self.incarnation.lock().unwrap();
+            incarnation.number += 1;
+            let seed = self.seed ^ (incarnation.number << 32) ^ (self.idx as u64) << 56;
+            let process = SimProcess::new(Arc::clone(&self.world.now_ms), incarnation.clock_offset_ms, seed);
+            incarnation.process = Some(Arc::clone(&process));
+            (process, incarnation.number)
         };
-        let ended = runtime::simulated::within(process, Arc::clone(&self).start(life)).await;
-        if ended.is_err() && !self.disk.has_power() {
+        let result = runtime::simulated::run_in(process, Arc::clone(&self).start(incarnation)).await;
+        if result.is_err() && !self.disk.has_power() {
             // Its power has been cut and it has noticed; the rest of it goes in the next milliseconds.
             return std::future::pending().await;
         }
-        ended
+        result
     }
 
-    async fn start(self: Arc<Self>, life: u64) -> turmoil::Result {
-        let at = self.at;
-        let mut dice = Rng::with_seed(self.seed.wrapping_mul(31) ^ (life << 8) ^ at as u64);
+    async fn start(self: Arc<Self>, incarnation: u64) -> turmoil::Result {
+        let idx = self.idx;
+        let mut rng = Rng::with_seed(self.seed.wrapping_mul(31) ^ (incarnation << 8) ^ idx as u64);
         let world = Arc::clone(&self.world);
-        let slow = if dice.u64(..8) == 0 { 20_000 } else { 2_000 };
+        let max_latency_us = if rng.u64(..8) == 0 { 20_000 } else { 2_000 };
         let latency = {
             let world = Arc::clone(&world);
             move || {
-                let micros = 50 + dice.u64(..slow);
-                world.note(format!("m{at} writes, {micros} us"));
+                let micros = 50 + rng.u64(..max_latency_us);
+                world.trace(format!("m{idx} writes, {micros} us"));
                 Duration::from_micros(micros)
             }
         };
-        let options = Options {
+        let options = WalOptions {
             segment_bytes: 64 << 10,
             first_segment_bytes: 32 << 10,
             cache_bytes: 8 << 10,
-            ..Options::default()
+            ..WalOptions::default()
         };
-        let wal = match Wal::open_as_task(Arc::new(self.disk.clone()), options, latency, Arc::clone(&self.promised)) {
+        let wal = match Wal::open_as_task(Arc::new(self.disk.clone()), options, latency, Arc::clone(&self.acked)) {
             Ok(wal) => wal,
             // No damage: it was started a moment before its power was cut again.
             Err(error) if !self.disk.has_power() => return Err(error.into()),
             Err(error) => {
-                world.note(format!("m{at} refuses its log: {error}"));
-                world.state().refused.insert(at, error.to_string());
+                world.trace(format!("m{idx} refuses its log: {error}"));
+                world.state().damaged_logs.insert(idx, error.to_string());
                 return std::future::pending().await;
             }
         };
         self.check_recovered(&wal);
         let (machine, views) = Machine::open(self.store.clone())?;
-        world.note(format!(
-            "m{at} starts its life {life}: last {:?}, applied {:?}",
+        world.trace(format!(
+            "m{idx} starts its life {incarnation}: last {:?}, applied {:?}",
             wal.last(),
             machine.applied()
         ));
 
-        let address = format!("{}:{PORT}", name(at));
-        let settings = settings_of(id(at), &name(at), &address);
+        let address = format!("{}:{PORT}", name(idx));
+        let settings = group_settings(id(idx), &name(idx), &address);
         let transport = self.listen(&address).await?;
         let group = Group::start(settings, wal.clone(), machine, views.clone(), transport).await?;
-        for number in 0..CLIENTS {
-            runtime::spawn(client::run(group.clone(), Arc::clone(&self), life, number));
+        for number in 0..CLIENTS_PER_MEMBER {
+            runtime::spawn(client::run(group.clone(), Arc::clone(&self), incarnation, number));
         }
-        self.look(&group, &wal, &views).await
+        self.observe(&group, &wal, &views).await
     }
 
     async fn listen(&self, address: &str) -> turmoil::Result<Transport> {
-        let answering = simulated::Answering::new(TransportSettings {
+        let server = simulated::SimServer::new(TransportSettings {
             cluster: CLUSTER,
             shard: 0,
-            id: id(self.at),
-            name: name(self.at),
+            id: id(self.idx),
+            name: name(self.idx),
             compress_above: 4 << 10,
-            levels: Supported::ALL.into(),
+            levels: LevelSupport::ALL.into(),
         });
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         let local = listener.local_addr()?;
         let accepting = {
-            let answering = answering.clone();
+            let server = server.clone();
             runtime::spawn(async move {
                 while let Ok((stream, _)) = listener.accept().await {
-                    let answering = answering.clone();
-                    runtime::spawn(async move { answering.serve(stream).await });
+                    let server = server.clone();
+                    runtime::spawn(async move { server.serve(stream).await });
                 }
             })
         };
         let _ = address;
-        Ok(answering.transport(Sockets, local, accepting))
+        Ok(server.transport(Sockets, local, accepting))
     }
 
     /// What was promised before the crash must still be there.
     fn check_recovered(&self, wal: &Wal) {
-        let promised = *self.promised.lock().unwrap();
-        let term = self.life.lock().unwrap().term;
-        self.world
-            .check(super::invariants::promises_kept::check(self.at, &promised, term, wal));
+        let acked = *self.acked.lock().unwrap();
+        let term = self.incarnation.lock().unwrap().term;
+        self.world.check(super::invariants::durability::check(self.idx, &acked, term, wal));
     }
 
     /// Looks at this member again and again.
-    async fn look(&self, group: &Group, wal: &Wal, views: &Views) -> turmoil::Result {
-        let at = self.at;
+    async fn observe(&self, group: &Group, wal: &Wal, views: &Views) -> turmoil::Result {
+        let idx = self.idx;
         let world = &self.world;
         let mut checked = 0;
-        let mut before = None;
-        let mut term_before = 0;
-        let mut asked = Instant::now();
+        let mut previous = None;
+        let mut previous_term = 0;
+        let mut last_attempt = Instant::now();
         loop {
             let status = group.status();
-            if at == 0 && status.state == MemberState::Blank && asked.elapsed() > Duration::from_millis(100) {
-                asked = Instant::now();
+            if idx == 0 && status.state == MemberState::Blank && last_attempt.elapsed() > Duration::from_millis(100) {
+                last_attempt = Instant::now();
                 let outcome = group.initialize(self.members()).await;
-                world.note(format!("m{at} forms the group: {outcome:?}"));
+                world.trace(format!("m{idx} forms the group: {outcome:?}"));
             }
             // A term seen twice was not only being saved.
-            if status.term == term_before {
-                let mut life = self.life.lock().unwrap();
-                life.term = life.term.max(status.term);
+            if status.term == previous_term {
+                let mut incarnation = self.incarnation.lock().unwrap();
+                incarnation.term = incarnation.term.max(status.term);
             }
-            term_before = status.term;
+            previous_term = status.term;
             let view = views.latest();
             let applied = view.applied().map_or(0, |applied| applied.index);
             // Before the first entry is applied that is none: it must not count as looked at.
             let applied_end = view.applied().map_or(0, |applied| applied.index + 1);
-            let seen = (status.term, status.role, status.leader.as_ref().map(|leader| leader.id));
-            let leads = status.role == Some(Role::Primary);
+            let raft_state = (status.term, status.role, status.leader.as_ref().map(|leader| leader.id));
+            let is_leader = status.role == Some(Role::Primary);
             let digest = self.store.digest();
             let entries = wal.read(checked..applied_end, usize::MAX)?;
             checked = applied_end;
             {
                 let mut state = world.state();
-                if before.as_ref() != Some(&seen) {
-                    state.trace.note(format!("m{at} term {} {:?} leader {:x?}", seen.0, seen.1, seen.2));
-                    before = Some(seen);
+                if previous.as_ref() != Some(&raft_state) {
+                    state.trace.push(format!(
+                        "m{idx} term {} {:?} leader {:x?}",
+                        raft_state.0, raft_state.1, raft_state.2
+                    ));
+                    previous = Some(raft_state);
                 }
-                state.standing.insert(
-                    at,
-                    Standing {
-                        leader: seen.2,
+                state.status.insert(
+                    idx,
+                    MemberStatus {
+                        leader: raft_state.2,
                         applied,
-                        last: status.last_log_index.unwrap_or(0),
+                        last_index: status.last_log_index.unwrap_or(0),
                         ready: group.is_ready(),
                         digest,
                     },
                 );
             }
             let outcome = {
-                let observed = &mut world.state().observed;
-                observed.look(at, seen.0, leads, entries, applied_end, digest)
+                let observer = &mut world.state().observer;
+                observer.observe(idx, raft_state.0, is_leader, entries, applied_end, digest)
             };
             world.check(outcome);
             if applied > 0 {
-                client::make_tenant(group, &view, world).await;
+                client::ensure_tenant(group, &view, world).await;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(OBSERVE_INTERVAL).await;
         }
     }
 

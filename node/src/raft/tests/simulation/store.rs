@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use fastrand::Rng;
 
-use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, Store, StoreError, Write};
+use crate::storage::{Direction, KeyRange, Keyspace, Reader, RowWrite, Rows, Store, StoreError};
 
 /// One member's rows; clones share them.
 #[derive(Clone, Default)]
@@ -33,9 +33,9 @@ impl MemoryStore {
     }
 
     /// Cuts the power.
-    pub(super) fn power_cycle(&self, dice: &mut Rng) {
+    pub(super) fn power_cycle(&self, rng: &mut Rng) {
         let mut versions = self.versions();
-        let kept = versions.last - dice.u64(..versions.last - versions.persisted + 1);
+        let kept = versions.last - rng.u64(..versions.last - versions.persisted + 1);
         versions.last = kept;
         for history in versions.rows.values_mut() {
             history.retain(|(version, _)| *version <= kept);
@@ -56,20 +56,20 @@ impl MemoryStore {
     }
 }
 
-fn at(history: &[(u64, Option<Bytes>)], version: u64) -> Option<Bytes> {
+fn value_at(history: &[(u64, Option<Bytes>)], version: u64) -> Option<Bytes> {
     let end = history.partition_point(|(changed, _)| *changed <= version);
     history[..end].last().and_then(|(_, value)| value.clone())
 }
 
 impl Store for MemoryStore {
-    fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
         let mut versions = self.versions();
         versions.last += 1;
         let version = versions.last;
-        for Write { keyspace, key, value } in batch {
+        for RowWrite { keyspace, key, value } in batch {
             let history = versions.rows.entry((keyspace, key)).or_default();
             match history.last_mut() {
-                Some((last, held)) if *last == version => *held = value,
+                Some((last, current)) if *last == version => *current = value,
                 _ => history.push((version, value)),
             }
         }
@@ -77,7 +77,7 @@ impl Store for MemoryStore {
     }
 
     fn reader(&self) -> Arc<dyn Reader> {
-        Arc::new(Picture {
+        Arc::new(SnapshotReader {
             version: self.versions().last,
             store: self.clone(),
         })
@@ -95,18 +95,18 @@ impl Store for MemoryStore {
 }
 
 /// The rows as of one batch.
-struct Picture {
+struct SnapshotReader {
     version: u64,
     store: MemoryStore,
 }
 
-impl Reader for Picture {
+impl Reader for SnapshotReader {
     fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let versions = self.store.versions();
         Ok(versions
             .rows
             .get(&(keyspace, key.to_vec()))
-            .and_then(|history| at(history, self.version)))
+            .and_then(|history| value_at(history, self.version)))
     }
 
     fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows {
@@ -127,9 +127,12 @@ impl Reader for Picture {
             after && before
         };
         let versions = self.store.versions();
-        let found = versions.rows.iter().filter(|((held, key), _)| *held == keyspace && within(key));
+        let found = versions
+            .rows
+            .iter()
+            .filter(|((row_keyspace, key), _)| *row_keyspace == keyspace && within(key));
         let mut rows: Vec<_> = found
-            .filter_map(|((_, key), history)| Some(Ok((Bytes::from(key.clone()), at(history, self.version)?))))
+            .filter_map(|((_, key), history)| Some(Ok((Bytes::from(key.clone()), value_at(history, self.version)?))))
             .collect();
         if direction == Direction::Descending {
             rows.reverse();

@@ -9,13 +9,13 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    pub(super) fn note(&mut self, event: String) {
-        let at = turmoil::sim_elapsed().map_or(0, |at| at.as_nanos());
-        self.events.push((at, event));
+    pub(super) fn push(&mut self, event: String) {
+        let time = turmoil::sim_elapsed().map_or(0, |time| time.as_nanos());
+        self.events.push((time, event));
     }
 
-    pub(super) fn note_at(&mut self, at: std::time::Duration, event: String) {
-        self.events.push((at.as_nanos(), event));
+    pub(super) fn push_at(&mut self, time: std::time::Duration, event: String) {
+        self.events.push((time.as_nanos(), event));
     }
 
     pub(super) fn hash(&self) -> u64 {
@@ -26,12 +26,12 @@ impl Trace {
 
     pub(super) fn print_last(&self, count: usize) {
         for event in &self.events[self.events.len().saturating_sub(count)..] {
-            println!("{}", line(event));
+            println!("{}", format_event(event));
         }
         println!("{} events, hash {:016x}", self.events.len(), self.hash());
     }
 }
 
-fn line((at, event): &(u128, String)) -> String {
-    format!("{:>12.6} {event}", *at as f64 / 1e9)
+fn format_event((time, event): &(u128, String)) -> String {
+    format!("{:>12.6} {event}", *time as f64 / 1e9)
 }

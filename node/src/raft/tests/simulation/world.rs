@@ -8,17 +8,17 @@ use std::{
     },
 };
 
-use super::{history::History, invariants::Observed, trace::Trace};
+use super::{history::History, invariants::Observer, trace::Trace};
 
 /// Noon of some day, Unix milliseconds.
-pub(super) const NOON: u64 = 1_800_000_000_000;
+pub(super) const START_TIME_MS: u64 = 1_800_000_000_000;
 
 /// Shared by everything in one simulation.
 pub(super) struct World {
     /// The true time, Unix milliseconds.
     pub(super) now_ms: Arc<AtomicU64>,
     /// Clients stop when it is set.
-    pub(super) quiet: AtomicBool,
+    pub(super) clients_stopped: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -26,23 +26,23 @@ pub(super) struct World {
 pub(super) struct State {
     pub(super) trace: Trace,
     pub(super) history: History,
-    pub(super) observed: Observed,
+    pub(super) observer: Observer,
     /// The first invariant broken.
     pub(super) violation: Option<String>,
     /// When members were killed or lost power.
     pub(super) crashes: Vec<u64>,
     /// Members that have found their own log damaged.
-    pub(super) refused: BTreeMap<usize, String>,
+    pub(super) damaged_logs: BTreeMap<usize, String>,
     /// What each running member has last said of itself.
-    pub(super) standing: BTreeMap<usize, Standing>,
+    pub(super) status: BTreeMap<usize, MemberStatus>,
 }
 
 /// A member as it was a moment ago.
 #[derive(Clone, Debug)]
-pub(super) struct Standing {
+pub(super) struct MemberStatus {
     pub(super) leader: Option<u64>,
     pub(super) applied: u64,
-    pub(super) last: u64,
+    pub(super) last_index: u64,
     pub(super) ready: bool,
     /// Of its rows.
     pub(super) digest: u64,
@@ -51,8 +51,8 @@ pub(super) struct Standing {
 impl World {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(World {
-            now_ms: Arc::new(AtomicU64::new(NOON)),
-            quiet: AtomicBool::new(false),
+            now_ms: Arc::new(AtomicU64::new(START_TIME_MS)),
+            clients_stopped: AtomicBool::new(false),
             state: Mutex::default(),
         })
     }
@@ -62,21 +62,21 @@ impl World {
     }
 
     pub(super) fn tick(&self) -> u64 {
-        self.now_ms.load(Ordering::Relaxed) - NOON
+        self.now_ms.load(Ordering::Relaxed) - START_TIME_MS
     }
 
-    pub(super) fn is_quiet(&self) -> bool {
-        self.quiet.load(Ordering::Relaxed)
+    pub(super) fn clients_stopped(&self) -> bool {
+        self.clients_stopped.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note(&self, event: String) {
-        self.state().trace.note(event);
+    pub(super) fn trace(&self, event: String) {
+        self.state().trace.push(event);
     }
 
     pub(super) fn check(&self, outcome: Result<(), String>) {
         if let Err(violation) = outcome {
             let mut state = self.state();
-            state.trace.note(format!("VIOLATION {violation}"));
+            state.trace.push(format!("VIOLATION {violation}"));
             state.violation.get_or_insert(violation);
         }
     }

@@ -19,41 +19,41 @@ fn validated(retention: &str) -> Validated {
 }
 
 #[test]
-fn what_lives_as_long_as_the_data_is_owned_by_its_claims_and_by_no_other() {
+fn long_lived_secrets_are_owned_only_by_own_claims() {
     let claims = [
         claim("data-prod-s0-1", ID),
         claim("data-prod-s0-0", ID),
         claim("backup-0", ID),
         claim("data-prod-s0-2", "another"),
     ];
-    let owners = with_the_data(&validated("Retain"), &claims);
-    let named: Vec<(&str, &str, Option<bool>)> = owners
+    let owners = claim_owners(&validated("Retain"), &claims);
+    let actual: Vec<(&str, &str, Option<bool>)> = owners
         .iter()
         .map(|owner| (owner.kind.as_str(), owner.name.as_str(), owner.controller))
         .collect();
     assert_eq!(
-        named,
+        actual,
         [
             ("PersistentVolumeClaim", "data-prod-s0-0", None),
             ("PersistentVolumeClaim", "data-prod-s0-1", None)
         ]
     );
-    assert_eq!(with_the_data(&validated("Delete"), &claims), [], "the data goes with the KvCluster");
+    assert_eq!(claim_owners(&validated("Delete"), &claims), [], "the data goes with the KvCluster");
 }
 
 #[tokio::test]
-async fn the_binding_is_owned_by_a_cluster_that_the_cache_lacks() {
+async fn binding_is_owned_by_cluster_missing_from_cache() {
     let (context, validated) = (
         crate::runtime::tests::context(|_| (404, serde_json::Value::Null)),
         validated("Retain"),
     );
     let owners = binding_owners(&context, &validated);
-    let named: Vec<_> = owners.iter().map(|owner| (&owner.uid, owner.controller)).collect();
-    assert_eq!(named, [(&validated.owner.uid, None)]);
+    let actual: Vec<_> = owners.iter().map(|owner| (&owner.uid, owner.controller)).collect();
+    assert_eq!(actual, [(&validated.owner.uid, None)]);
 }
 
 #[test]
-fn only_the_secret_of_the_same_data_is_used() {
+fn only_secret_of_same_data_is_usable() {
     let validated = validated("Retain");
     let own = validated.owner.uid.clone();
     let secret = |labels: &str, owners: &[&str]| -> Secret {
@@ -86,13 +86,13 @@ fn only_the_secret_of_the_same_data_is_used() {
             "not owned",
         ),
     ] {
-        let said = match may_use(&secret, &validated) {
+        let actual = match check_usable(&secret, &validated) {
             Ok(()) => "used",
             Err(Error::BeingCollected { .. }) => "being collected",
             Err(Error::SecretLost { .. }) => "lost",
             Err(Error::NotOwned { .. }) => "not owned",
             Err(other) => panic!("{other}"),
         };
-        assert_eq!(said, expected, "{:?}", secret.metadata);
+        assert_eq!(actual, expected, "{:?}", secret.metadata);
     }
 }

@@ -11,11 +11,11 @@ use super::*;
 use crate::cluster::plan::fixtures;
 
 /// Each seed runs this many steps of faults, and must then be at rest within as many as this.
-const FAULTS: u32 = 80;
-const REST: u32 = 120;
+const FAULT_STEPS: u32 = 80;
+const MAX_RECOVERY_STEPS: u32 = 120;
 const SEEDS: u64 = 400;
 /// A change whose newcomer is silent is given up after this many steps.
-const PATIENCE: u32 = 4;
+const REPLACE_TIMEOUT_STEPS: u32 = 4;
 
 /// What is at a place.
 #[derive(Clone, Copy, Debug)]
@@ -28,51 +28,51 @@ struct Disk {
 
 /// A member as the group knows it: its id, its place, whether it votes.
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Known {
+struct ModelMember {
     id: u64,
-    place: usize,
+    ordinal: usize,
     voter: bool,
 }
 
 #[derive(Debug)]
-struct World {
+struct Model {
     desired: u32,
     disks: Vec<Disk>,
-    members: Vec<Known>,
+    members: Vec<ModelMember>,
     /// A replacement under way: the old id, the new one, and for how long it has been silent.
-    running: Option<(u64, u64, u32)>,
+    replacement: Option<(u64, u64, u32)>,
     last_id: u64,
 }
 
-fn place_of(pod: &str) -> usize {
+fn ordinal_of(pod: &str) -> usize {
     pod.trim_start_matches('p').parse().unwrap()
 }
 
-impl World {
+impl Model {
     fn new(size: u32) -> Self {
-        let members: Vec<Known> = (0..size as usize)
-            .map(|place| Known {
-                id: place as u64 + 1,
-                place,
+        let members: Vec<ModelMember> = (0..size as usize)
+            .map(|ordinal| ModelMember {
+                id: ordinal as u64 + 1,
+                ordinal,
                 voter: true,
             })
             .collect();
-        let disk = |member: &Known| Disk {
+        let disk = |member: &ModelMember| Disk {
             id: member.id,
             state: MemberState::Member,
             up: true,
             behind: false,
         };
-        World {
+        Model {
             desired: size,
             disks: members.iter().map(disk).collect(),
             members,
-            running: None,
+            replacement: None,
             last_id: 100,
         }
     }
 
-    fn fresh(&mut self) -> Disk {
+    fn blank_disk(&mut self) -> Disk {
         self.last_id += 1;
         Disk {
             id: self.last_id,
@@ -82,128 +82,128 @@ impl World {
         }
     }
 
-    fn voters(&self) -> impl Iterator<Item = &Known> {
+    fn voters(&self) -> impl Iterator<Item = &ModelMember> {
         self.members.iter().filter(|member| member.voter)
     }
 
     /// Whether the volume of the member is there and good, its process running or not.
-    fn is_intact(&self, member: &Known) -> bool {
-        let disk = self.disks.get(member.place);
+    fn is_intact(&self, member: &ModelMember) -> bool {
+        let disk = self.disks.get(member.ordinal);
         disk.is_some_and(|disk| disk.id == member.id && matches!(disk.state, MemberState::Member | MemberState::Blank))
     }
 
-    fn is_live(&self, member: &Known) -> bool {
-        self.is_intact(member) && self.disks[member.place].up
+    fn is_live(&self, member: &ModelMember) -> bool {
+        self.is_intact(member) && self.disks[member.ordinal].up
     }
 
-    fn is_caught_up(&self, member: &Known) -> bool {
-        self.is_live(member) && !self.disks[member.place].behind
+    fn is_caught_up(&self, member: &ModelMember) -> bool {
+        self.is_live(member) && !self.disks[member.ordinal].behind
     }
 
-    fn leads(&self) -> bool {
+    fn has_leader(&self) -> bool {
         self.voters().filter(|voter| self.is_live(voter)).count() * 2 > self.voters().count()
     }
 
     /// The StatefulSet has as many pods as there are to be, and as many as belong to the group.
-    fn fit_pods(&mut self) {
-        let belong = self.members.iter().map(|member| member.place + 1).max().unwrap_or(0);
-        let size = belong.max(self.desired as usize);
+    fn sync_pods(&mut self) {
+        let required = self.members.iter().map(|member| member.ordinal + 1).max().unwrap_or(0);
+        let size = required.max(self.desired as usize);
         self.disks.truncate(size);
         while self.disks.len() < size {
-            let disk = self.fresh();
+            let disk = self.blank_disk();
             self.disks.push(disk);
         }
-        for place in 0..size {
-            let disk = self.disks[place];
+        for ordinal in 0..size {
+            let disk = self.disks[ordinal];
             let belongs = self.members.iter().any(|member| member.id == disk.id);
             if disk.up && !belongs && disk.state == MemberState::Member {
                 // It finds out that it was removed.
-                self.disks[place] = self.fresh();
+                self.disks[ordinal] = self.blank_disk();
             }
             if disk.up && belongs && disk.state == MemberState::Blank {
                 // The first entries have reached it.
-                self.disks[place].state = MemberState::Member;
+                self.disks[ordinal].state = MemberState::Member;
             }
         }
     }
 
-    fn evidence(&self) -> (Evidence, Group) {
-        let heard: Vec<_> = self.disks.iter().map(|disk| disk.up.then_some((disk.id, disk.state))).collect();
-        let member = |member: &Known| GroupMember {
+    fn observe(&self) -> (PlanInput, GroupView) {
+        let reports: Vec<_> = self.disks.iter().map(|disk| disk.up.then_some((disk.id, disk.state))).collect();
+        let member = |member: &ModelMember| GroupMember {
             caught_up: self.is_caught_up(member),
-            heard: self.is_live(member),
-            ..fixtures::member(member.place as u32, member.id, member.voter)
+            reachable: self.is_live(member),
+            ..fixtures::member(member.ordinal as u32, member.id, member.voter)
         };
-        let evidence = Evidence {
+        let input = PlanInput {
             desired: self.desired,
-            ..fixtures::evidence(Formation::Formed, &heard)
+            ..fixtures::plan_input(Formation::Formed, &reports)
         };
-        let group = Group {
+        let group = GroupView {
             members: self.members.iter().map(member).collect(),
-            running: self.running.map(|(_, id, _)| Running {
+            active_change: self.replacement.map(|(_, id, _)| ActiveChange {
                 kind: ChangeKind::Replace,
                 id,
                 progress: String::new(),
             }),
         };
-        (evidence, group)
+        (input, group)
     }
 
-    fn fault(&mut self, dice: &mut Rng) {
-        let place = dice.usize(..self.disks.len());
-        match dice.usize(..12) {
-            0..=2 => self.disks[place].up = false,
-            3..=5 => self.disks[place].up = true,
-            6 => self.disks[place].behind = !self.disks[place].behind,
-            7 | 8 => self.damage(place, |world| world.fresh()),
-            9 => self.damage(place, |world| Disk {
+    fn inject_fault(&mut self, rng: &mut Rng) {
+        let ordinal = rng.usize(..self.disks.len());
+        match rng.usize(..12) {
+            0..=2 => self.disks[ordinal].up = false,
+            3..=5 => self.disks[ordinal].up = true,
+            6 => self.disks[ordinal].behind = !self.disks[ordinal].behind,
+            7 | 8 => self.damage(ordinal, |model| model.blank_disk()),
+            9 => self.damage(ordinal, |model| Disk {
                 state: MemberState::Quarantined,
-                ..world.disks[place]
+                ..model.disks[ordinal]
             }),
-            10 => self.running = None,
-            _ => self.desired = [1, 3, 5, 7][dice.usize(..4)],
+            10 => self.replacement = None,
+            _ => self.desired = [1, 3, 5, 7][rng.usize(..4)],
         }
     }
 
     /// Loses a volume, unless no majority would be left: that is a person's to mend. Nor are two copies in doubt at a time.
-    fn damage(&mut self, place: usize, mut to: impl FnMut(&mut World) -> Disk) {
-        let before = self.disks[place];
-        self.disks[place] = to(self);
+    fn damage(&mut self, ordinal: usize, mut new_disk: impl FnMut(&mut Model) -> Disk) {
+        let before = self.disks[ordinal];
+        self.disks[ordinal] = new_disk(self);
         let intact = self.voters().filter(|voter| self.is_intact(voter)).count();
-        let doubted = self.disks.iter().filter(|disk| disk.state == MemberState::Quarantined).count();
-        let others = self.voters().count() - usize::from(doubted > 0);
-        if intact * 2 <= self.voters().count() || doubted > 1 || (doubted == 1 && intact < others) {
-            self.disks[place] = before;
+        let quarantined = self.disks.iter().filter(|disk| disk.state == MemberState::Quarantined).count();
+        let others = self.voters().count() - usize::from(quarantined > 0);
+        if intact * 2 <= self.voters().count() || quarantined > 1 || (quarantined == 1 && intact < others) {
+            self.disks[ordinal] = before;
         }
     }
 
     /// Time passes: learners catch up, and a replacement ends.
-    fn pass(&mut self) {
+    fn tick(&mut self) {
         for disk in self.disks.iter_mut().filter(|disk| disk.up && disk.state == MemberState::Member) {
             disk.behind = false;
         }
-        let Some((old, new, silent)) = self.running else { return };
-        let Some(newcomer) = self.members.iter().find(|member| member.id == new).copied() else {
-            self.running = None;
+        let Some((old, new, down_steps)) = self.replacement else { return };
+        let Some(learner) = self.members.iter().find(|member| member.id == new).copied() else {
+            self.replacement = None;
             return;
         };
-        if self.is_caught_up(&newcomer) {
+        if self.is_caught_up(&learner) {
             self.members.retain(|member| member.id != old);
             self.members
                 .iter_mut()
                 .filter(|member| member.id == new)
                 .for_each(|member| member.voter = true);
-            self.running = None;
-        } else if silent >= PATIENCE {
-            self.running = None;
+            self.replacement = None;
+        } else if down_steps >= REPLACE_TIMEOUT_STEPS {
+            self.replacement = None;
         } else {
-            self.running = Some((old, new, silent + u32::from(!self.is_live(&newcomer))));
+            self.replacement = Some((old, new, down_steps + u32::from(!self.is_live(&learner))));
         }
     }
 
     /// Whether a majority of these would be live, the sure one counted.
-    fn quorum(&self, voters: &[Known], sure: Option<u64>) -> bool {
-        let live = voters.iter().filter(|voter| Some(voter.id) == sure || self.is_live(voter)).count();
+    fn has_quorum(&self, voters: &[ModelMember], assumed_live: Option<u64>) -> bool {
+        let live = voters.iter().filter(|voter| Some(voter.id) == assumed_live || self.is_live(voter)).count();
         live * 2 > voters.len()
     }
 
@@ -211,18 +211,18 @@ impl World {
     ///
     /// # Panics
     /// When it would refuse for good.
-    fn carry_out(&mut self, act: &Act) -> bool {
-        let after = |id: u64| self.voters().filter(|voter| voter.id != id).copied().collect::<Vec<_>>();
-        match act {
-            Act::Wait(_) | Act::Halt(_) => true,
-            Act::AddLearner { pod, id } => {
-                self.admit(pod, *id, None);
+    fn execute(&mut self, action: &Action) -> bool {
+        let voters_without = |id: u64| self.voters().filter(|voter| voter.id != id).copied().collect::<Vec<_>>();
+        match action {
+            Action::Wait(_) | Action::Halt(_) => true,
+            Action::AddLearner { pod, id } => {
+                self.add_learner(pod, *id, None);
                 true
             }
-            Act::Promote { id, .. } => {
+            Action::Promote { id, .. } => {
                 let learner = *self.members.iter().find(|member| member.id == *id).unwrap();
                 assert!(!learner.voter && self.voters().count() < 7);
-                assert!(!self.voters().any(|voter| voter.place == learner.place), "two voters of one pod");
+                assert!(!self.voters().any(|voter| voter.ordinal == learner.ordinal), "two voters of one pod");
                 if !self.is_caught_up(&learner) {
                     return false;
                 }
@@ -232,12 +232,12 @@ impl World {
                     .for_each(|member| member.voter = true);
                 true
             }
-            Act::Remove { id, .. } => {
-                let Some((_, new, _)) = self.running else {
-                    let left = after(*id);
+            Action::Remove { id, .. } => {
+                let Some((_, new, _)) = self.replacement else {
+                    let remaining = voters_without(*id);
                     let voter = self.voters().any(|voter| voter.id == *id);
-                    assert!(!left.is_empty(), "the last voter");
-                    if voter && !self.quorum(&left, None) {
+                    assert!(!remaining.is_empty(), "the last voter");
+                    if voter && !self.has_quorum(&remaining, None) {
                         return false;
                     }
                     self.members.retain(|member| member.id != *id);
@@ -245,62 +245,62 @@ impl World {
                 };
                 assert_eq!(new, *id, "another change runs");
                 self.members.retain(|member| member.id != *id);
-                self.running = None;
+                self.replacement = None;
                 true
             }
-            Act::Replace { pod, old, new } => {
-                let lost = self.voters().any(|voter| voter.id == *old);
-                assert!(lost, "no such voter");
-                let mut left = after(*old);
-                left.push(Known {
+            Action::Replace { pod, old, new } => {
+                let is_voter = self.voters().any(|voter| voter.id == *old);
+                assert!(is_voter, "no such voter");
+                let mut remaining = voters_without(*old);
+                remaining.push(ModelMember {
                     id: *new,
-                    place: place_of(pod),
+                    ordinal: ordinal_of(pod),
                     voter: true,
                 });
-                if !self.quorum(&left, Some(*new)) {
+                if !self.has_quorum(&remaining, Some(*new)) {
                     return false;
                 }
-                self.admit(pod, *new, Some(*old));
-                self.running = Some((*old, *new, 0));
+                self.add_learner(pod, *new, Some(*old));
+                self.replacement = Some((*old, *new, 0));
                 true
             }
-            Act::Release { pod } => {
-                let place = place_of(pod);
-                let own = self.voters().find(|voter| voter.place == place).copied();
-                if let Some(own) = own {
+            Action::Release { pod } => {
+                let ordinal = ordinal_of(pod);
+                let current = self.voters().find(|voter| voter.ordinal == ordinal).copied();
+                if let Some(current) = current {
                     if self.voters().count() < 3 {
                         return false;
                     }
                     assert!(
-                        self.voters().all(|voter| *voter == own || self.is_caught_up(voter)),
+                        self.voters().all(|voter| *voter == current || self.is_caught_up(voter)),
                         "not to be spared"
                     );
                 }
-                self.disks[place] = self.fresh();
+                self.disks[ordinal] = self.blank_disk();
                 true
             }
         }
     }
 
-    fn admit(&mut self, pod: &str, id: u64, instead_of: Option<u64>) {
-        let place = place_of(pod);
-        let disk = self.disks[place];
+    fn add_learner(&mut self, pod: &str, id: u64, replaces: Option<u64>) {
+        let ordinal = ordinal_of(pod);
+        let disk = self.disks[ordinal];
         assert!(disk.up && disk.id == id, "no member of this id answers");
         if self.members.iter().any(|member| member.id == id) {
             return;
         }
         assert_eq!(disk.state, MemberState::Blank, "an id is never used again");
-        let taken = self
+        let conflict = self
             .members
             .iter()
-            .find(|member| member.place == place && Some(member.id) != instead_of);
-        assert_eq!(taken, None, "the name is taken");
-        self.members.push(Known { id, place, voter: false });
+            .find(|member| member.ordinal == ordinal && Some(member.id) != replaces);
+        assert_eq!(conflict, None, "the name is taken");
+        self.members.push(ModelMember { id, ordinal, voter: false });
     }
 
     /// A live voter goes only while every voter that stays is there, and no act costs the majority.
-    fn check(&self, act: &Act) {
-        let (Act::Remove { id, .. }, None) = (act, self.running) else {
+    fn check_safety(&self, action: &Action) {
+        let (Action::Remove { id, .. }, None) = (action, self.replacement) else {
             return;
         };
         let Some(member) = self.voters().find(|voter| voter.id == *id) else {
@@ -309,64 +309,64 @@ impl World {
         if !self.is_live(member) {
             return;
         }
-        let stays = |voter: &&Known| voter.place < self.desired as usize;
+        let stays = |voter: &&ModelMember| voter.ordinal < self.desired as usize;
         assert!(
             self.voters().filter(stays).all(|voter| self.is_caught_up(voter)),
             "a live voter goes while another is missing"
         );
     }
 
-    fn is_at_rest(&self) -> bool {
-        let mut places: Vec<usize> = self.members.iter().map(|member| member.place).collect();
-        places.sort_unstable();
-        let good = |member: &Known| member.voter && self.is_live(member);
-        self.members.iter().all(good) && places == (0..self.desired as usize).collect::<Vec<_>>()
+    fn is_converged(&self) -> bool {
+        let mut ordinals: Vec<usize> = self.members.iter().map(|member| member.ordinal).collect();
+        ordinals.sort_unstable();
+        let is_live_voter = |member: &ModelMember| member.voter && self.is_live(member);
+        self.members.iter().all(is_live_voter) && ordinals == (0..self.desired as usize).collect::<Vec<_>>()
     }
 
     /// One look and one act. False: there is nothing to do.
-    fn step(&mut self, refusals: &mut u32) -> bool {
-        self.fit_pods();
-        if !self.leads() {
-            self.running = None;
+    fn step(&mut self, rejections: &mut u32) -> bool {
+        self.sync_pods();
+        if !self.has_leader() {
+            self.replacement = None;
             return true;
         }
-        let (evidence, group) = self.evidence();
-        let Some(change) = next(&evidence, &group) else { return false };
-        self.check(&change.act);
-        if !self.carry_out(&change.act) {
-            *refusals += 1;
+        let (input, group) = self.observe();
+        let Some(change) = next(&input, &group) else { return false };
+        self.check_safety(&change.action);
+        if !self.execute(&change.action) {
+            *rejections += 1;
         }
-        self.fit_pods();
+        self.sync_pods();
         true
     }
 }
 
 #[test]
-fn whatever_happens_the_members_come_to_rest_and_none_is_risked_on_the_way() {
-    let (mut acts, mut refused) = (0, 0);
+fn membership_is_safe_and_converges_under_random_faults() {
+    let (mut actions, mut rejected) = (0, 0);
     for seed in 1..=SEEDS {
-        let mut dice = Rng::with_seed(seed);
-        let mut world = World::new([1, 3, 5, 7][dice.usize(..4)]);
+        let mut rng = Rng::with_seed(seed);
+        let mut model = Model::new([1, 3, 5, 7][rng.usize(..4)]);
         println!("seed {seed}");
-        for _ in 0..FAULTS {
-            world.fault(&mut dice);
-            if dice.usize(..2) == 0 {
-                world.pass();
+        for _ in 0..FAULT_STEPS {
+            model.inject_fault(&mut rng);
+            if rng.usize(..2) == 0 {
+                model.tick();
             }
-            acts += u32::from(world.step(&mut refused));
+            actions += u32::from(model.step(&mut rejected));
         }
-        for disk in &mut world.disks {
+        for disk in &mut model.disks {
             disk.up = true;
         }
-        let (mut refused_at_rest, mut steps) = (0, 0);
-        while world.step(&mut refused_at_rest) {
-            world.pass();
+        let (mut late_rejections, mut steps) = (0, 0);
+        while model.step(&mut late_rejections) {
+            model.tick();
             steps += 1;
-            assert!(steps < REST, "seed {seed} never ends: {world:#?}");
+            assert!(steps < MAX_RECOVERY_STEPS, "seed {seed} never ends: {model:#?}");
         }
-        assert!(world.is_at_rest(), "seed {seed}: {world:#?}");
-        assert_eq!(refused_at_rest, 0, "seed {seed}: the leader was asked for what it refuses");
+        assert!(model.is_converged(), "seed {seed}: {model:#?}");
+        assert_eq!(late_rejections, 0, "seed {seed}: the leader was asked for what it refuses");
     }
     // The faults must have made work, or nothing was shown.
-    assert!(acts > 10_000, "{acts} acts, {refused} refused");
+    assert!(actions > 10_000, "{actions} acts, {rejected} refused");
 }

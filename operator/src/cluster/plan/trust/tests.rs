@@ -17,15 +17,15 @@ fn issue(authority: &Authority, identity: &str) -> Pair {
 }
 
 /// The Secrets as an earlier operator wrote them, and one member that has loaded them.
-fn settled(authority_days: u64) -> Evidence {
+fn settled(authority_days: u64) -> TrustInput {
     let (signer, authority) = authority(authority_days);
     let [peer, operator] = ["kvfleet://id/member", "kvfleet://id/operator"].map(|identity| Leaf {
         identity: identity.to_owned(),
         bundle: signer.pair().certificate.clone(),
         pair: issue(&signer, identity),
     });
-    Evidence {
-        pods: vec![("p0".to_owned(), Loaded::Files(peer.files()))],
+    TrustInput {
+        pods: vec![("p0".to_owned(), LoadedTls::Files(peer.files()))],
         now: authority.issued + 60,
         requested: None,
         authority,
@@ -34,93 +34,93 @@ fn settled(authority_days: u64) -> Evidence {
     }
 }
 
-fn reissued(evidence: &Evidence) -> [bool; 2] {
-    match next(evidence) {
-        Act::Write { reissue, .. } => reissue,
+fn reissued(input: &TrustInput) -> [bool; 2] {
+    match next(input) {
+        Action::Write { reissue, .. } => reissue,
         other => panic!("{other:?}"),
     }
 }
 
 /// The operator crashes after every write, and the members load the Secret one by one, as late as they can.
 #[test]
-fn every_party_accepts_every_other_at_each_moment_of_a_rotation() {
-    let mut evidence = settled(3_650);
-    let mut members = [(); 3].map(|()| evidence.peer.clone());
+fn all_parties_trust_each_other_throughout_a_rotation() {
+    let mut input = settled(3_650);
+    let mut members = [(); 3].map(|()| input.peer.clone());
     let (signer, new) = authority(3_650);
-    evidence.authority = new.clone();
+    input.authority = new.clone();
     for _ in 0..20 {
-        evidence.pods = members.iter().map(|leaf| (String::new(), Loaded::Files(leaf.files()))).collect();
-        if let Act::Write { bundle, reissue } = next(&evidence) {
-            let mut leaves = [&mut evidence.peer, &mut evidence.operator].into_iter().zip(reissue);
+        input.pods = members.iter().map(|leaf| (String::new(), LoadedTls::Files(leaf.files()))).collect();
+        if let Action::Write { bundle, reissue } = next(&input) {
+            let mut leaves = [&mut input.peer, &mut input.operator].into_iter().zip(reissue);
             let (leaf, reissue) = leaves.find(|(leaf, reissue)| *reissue || leaf.bundle != bundle).unwrap();
             leaf.bundle = bundle;
             if reissue {
                 leaf.pair = issue(&signer, &leaf.identity);
             }
-        } else if let Some(late) = members.iter_mut().find(|leaf| leaf.files() != evidence.peer.files()) {
-            *late = evidence.peer.clone();
+        } else if let Some(stale) = members.iter_mut().find(|leaf| leaf.files() != input.peer.files()) {
+            *stale = input.peer.clone();
         }
-        let parties = || members.iter().chain([&evidence.peer, &evidence.operator]);
-        for (one, other) in parties().flat_map(|one| parties().map(move |other| (one, other))) {
-            assert!(Certificate::all_in(&one.bundle).any(|trusted| other.is_signed_by(&trusted)));
+        let parties = || members.iter().chain([&input.peer, &input.operator]);
+        for (verifier, presenter) in parties().flat_map(|verifier| parties().map(move |presenter| (verifier, presenter))) {
+            assert!(Certificate::all_in(&verifier.bundle).any(|trusted| presenter.is_signed_by(&trusted)));
         }
     }
-    assert_eq!(next(&evidence), Act::Settled);
-    assert!(members.iter().chain([&evidence.operator]).all(|leaf| leaf.bundle == new.pem));
+    assert_eq!(next(&input), Action::Settled);
+    assert!(members.iter().chain([&input.operator]).all(|leaf| leaf.bundle == new.pem));
 }
 
 #[test]
-fn certificates_are_renewed_after_a_third_of_their_life_and_when_spoilt() {
-    let mut evidence = settled(3_650);
-    evidence.now += 29 * DAY;
-    assert_eq!(next(&evidence), Act::Settled);
-    evidence.peer.pair.key = evidence.operator.pair.key.clone();
-    assert_eq!(reissued(&evidence), [true, false]);
-    evidence.peer.pair = evidence.operator.pair.clone();
-    assert_eq!(reissued(&evidence), [true, false], "another name");
-    evidence.now += 2 * DAY;
-    assert_eq!(reissued(&evidence), [true, true]);
-    evidence.pods.clear();
-    evidence.now += 400 * DAY;
-    assert_eq!(reissued(&evidence), [true, true], "expired in a hibernation");
+fn certificates_are_renewed_after_a_third_of_their_validity_or_if_invalid() {
+    let mut input = settled(3_650);
+    input.now += 29 * DAY;
+    assert_eq!(next(&input), Action::Settled);
+    input.peer.pair.key = input.operator.pair.key.clone();
+    assert_eq!(reissued(&input), [true, false]);
+    input.peer.pair = input.operator.pair.clone();
+    assert_eq!(reissued(&input), [true, false], "another name");
+    input.now += 2 * DAY;
+    assert_eq!(reissued(&input), [true, true]);
+    input.pods.clear();
+    input.now += 400 * DAY;
+    assert_eq!(reissued(&input), [true, true], "expired in a hibernation");
 }
 
 #[test]
-fn an_authority_is_replaced_by_age_or_request_while_all_members_report() {
-    let mut evidence = settled(30);
-    let now = evidence.now;
-    for (requested, act) in [(now - 60, Act::Settled), (now, Act::Replace), (now + 1, Act::Settled)] {
-        evidence.requested = Some(requested);
-        assert_eq!(next(&evidence), act);
+fn ca_is_replaced_by_age_or_request_if_all_members_report() {
+    let mut input = settled(30);
+    let now = input.now;
+    for (requested, action) in [(now - 60, Action::Settled), (now, Action::Replace), (now + 1, Action::Settled)] {
+        input.requested = Some(requested);
+        assert_eq!(next(&input), action);
     }
-    (evidence.requested, evidence.now) = (None, now + 21 * DAY);
-    assert_eq!(next(&evidence), Act::Replace);
-    for loaded in [Loaded::Silent, Loaded::Unreported] {
-        evidence.pods = vec![("p0".to_owned(), loaded)];
-        assert!(matches!(next(&evidence), Act::Wait(_)));
+    (input.requested, input.now) = (None, now + 21 * DAY);
+    assert_eq!(next(&input), Action::Replace);
+    for loaded in [LoadedTls::NoResponse, LoadedTls::Unreported] {
+        input.pods = vec![("p0".to_owned(), loaded)];
+        assert!(matches!(next(&input), Action::Wait(_)));
     }
 }
 
 #[test]
-fn a_stalled_rotation_does_not_let_certificates_expire() {
-    let mut evidence = settled(3_650);
-    evidence.authority = authority(3_650).1;
-    evidence.peer.bundle += &evidence.authority.pem;
-    evidence.operator.bundle += &evidence.authority.pem;
-    evidence.now += 82 * DAY;
-    assert!(matches!(next(&evidence), Act::Wait(_)));
-    evidence.now += 2 * DAY;
-    assert_eq!(reissued(&evidence), [true, true]);
+fn stalled_rotation_does_not_let_certificates_expire() {
+    let mut input = settled(3_650);
+    input.authority = authority(3_650).1;
+    input.peer.bundle += &input.authority.pem;
+    input.operator.bundle += &input.authority.pem;
+    input.now += 82 * DAY;
+    assert!(matches!(next(&input), Action::Wait(_)));
+    input.now += 2 * DAY;
+    assert_eq!(reissued(&input), [true, true]);
 }
 
 #[test]
-fn an_authority_added_to_one_secret_is_removed() {
-    let mut evidence = settled(3_650);
-    evidence.operator.bundle += &authority(1).1.pem;
-    let bundle = evidence.authority.pem.clone();
+fn extra_ca_in_one_secret_is_removed() {
+    let mut input = settled(3_650);
+    input.operator.bundle += &authority(1).1.pem;
+    let bundle = input.authority.pem.clone();
     assert_eq!(
-        next(&evidence),
-        Act::Write {
+        next(&input),
+        Action::Write {
             bundle,
             reissue: [false; 2]
         }
@@ -128,11 +128,11 @@ fn an_authority_added_to_one_secret_is_removed() {
 }
 
 /// Carries out every write that is due, with `signer` as the CA.
-fn write_all(evidence: &mut Evidence, signer: &Authority) {
-    evidence.authority = Certificate::all_in(&signer.pair().certificate).next().unwrap();
+fn write_all(input: &mut TrustInput, signer: &Authority) {
+    input.authority = Certificate::all_in(&signer.pair().certificate).next().unwrap();
     for _ in 0..4 {
-        let Act::Write { bundle, reissue } = next(evidence) else { return };
-        for (leaf, reissue) in [&mut evidence.peer, &mut evidence.operator].into_iter().zip(reissue) {
+        let Action::Write { bundle, reissue } = next(input) else { return };
+        for (leaf, reissue) in [&mut input.peer, &mut input.operator].into_iter().zip(reissue) {
             leaf.bundle.clone_from(&bundle);
             if reissue {
                 leaf.pair = issue(signer, &leaf.identity);
@@ -143,25 +143,25 @@ fn write_all(evidence: &mut Evidence, signer: &Authority) {
 }
 
 #[test]
-fn going_back_to_the_old_ca_waits_for_no_member() {
+fn rollback_to_the_old_ca_waits_for_no_member() {
     let ((old, old_certificate), (new, new_certificate)) = (authority(3_650), authority(3_650));
-    let mut evidence = settled(3_650);
-    evidence.pods.clear();
-    write_all(&mut evidence, &old);
-    let is_all_of = |evidence: &Evidence, ca| evidence.peer.is_signed_by(ca) && evidence.operator.is_signed_by(ca);
+    let mut input = settled(3_650);
+    input.pods.clear();
+    write_all(&mut input, &old);
+    let all_signed_by = |input: &TrustInput, ca| input.peer.is_signed_by(ca) && input.operator.is_signed_by(ca);
 
     // No member has confirmed the new CA, so it signs nothing, however often the Secret is switched.
-    evidence.pods = vec![("p0".to_owned(), Loaded::Silent)];
+    input.pods = vec![("p0".to_owned(), LoadedTls::NoResponse)];
     for signer in [&new, &old, &new] {
-        write_all(&mut evidence, signer);
-        assert!(is_all_of(&evidence, &old_certificate));
+        write_all(&mut input, signer);
+        assert!(all_signed_by(&input, &old_certificate));
     }
-    evidence.pods = vec![("p0".to_owned(), Loaded::Files(evidence.peer.files()))];
-    write_all(&mut evidence, &new);
-    assert!(is_all_of(&evidence, &new_certificate));
+    input.pods = vec![("p0".to_owned(), LoadedTls::Files(input.peer.files()))];
+    write_all(&mut input, &new);
+    assert!(all_signed_by(&input, &new_certificate));
 
-    evidence.pods = vec![("p0".to_owned(), Loaded::Silent)];
-    write_all(&mut evidence, &old);
-    assert!(is_all_of(&evidence, &old_certificate));
-    assert!(evidence.peer.bundle.contains(&new_certificate.pem), "members may still use it");
+    input.pods = vec![("p0".to_owned(), LoadedTls::NoResponse)];
+    write_all(&mut input, &old);
+    assert!(all_signed_by(&input, &old_certificate));
+    assert!(input.peer.bundle.contains(&new_certificate.pem), "members may still use it");
 }

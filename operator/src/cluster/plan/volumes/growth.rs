@@ -1,30 +1,30 @@
 //! How large the volumes are to be, and the way there.
 //!
-//! In: [`Volumes`]. Out: an [`Act`], or none. Everything follows from the claims and the set as they are, so a crash at any write loses
+//! In: [`Volumes`]. Out: an [`Action`], or none. Everything follows from the claims and the set as they are, so a crash at any write loses
 //! nothing. Absent: shrinking; a volume that is larger than needed is left alone.
 
 use kvfleet_crds::cluster::AutoGrow;
 
-use super::act::Act;
+use super::action::Action;
 use crate::cluster::observe::volumes::{Volume, Volumes};
 
-const MEBI: u64 = 1 << 20;
+const MIB: u64 = 1 << 20;
 
 /// The write that is due. The template comes first: where a class cannot expand, new volumes are the way to the new size.
-pub fn next(volumes: &Volumes) -> Option<Act> {
-    if volumes.surroundings.resize_backs_off {
+pub fn next(volumes: &Volumes) -> Option<Action> {
+    if volumes.infra.resize_backoff {
         return None;
     }
-    if let Some(size) = template_due(volumes) {
-        return Some(Act::RemakeSet { size });
+    if let Some(size) = new_template_size(volumes) {
+        return Some(Action::RecreateSet { size });
     }
     let to = target(volumes);
     if let Some(claims) = names(too_small(volumes).filter(|volume| volume.requested < to)) {
-        return Some(Act::Grow { claims, to });
+        return Some(Action::Grow { claims, to });
     }
-    let to = volumes.wanted.iter().find_map(|volume| lowered(volumes, volume))?;
-    let claims = names(volumes.wanted.iter().filter(|volume| lowered(volumes, volume) == Some(to)))?;
-    Some(Act::Lower { claims, to })
+    let to = volumes.desired.iter().find_map(|volume| lowered(volumes, volume))?;
+    let claims = names(volumes.desired.iter().filter(|volume| lowered(volumes, volume) == Some(to)))?;
+    Some(Action::Lower { claims, to })
 }
 
 /// The request that replaces a pending one which is too large. Kubernetes accepts only a request above the capacity, and none before 1.32.
@@ -33,23 +33,23 @@ fn lowered(volumes: &Volumes, volume: &Volume) -> Option<u64> {
     let is_too_small = capacity < target;
     let (to, may_lower) = if is_too_small {
         // Earlier operators did not annotate their requests, but gave all claims the same.
-        let is_common = volumes.wanted.iter().all(|other| other.requested == volume.requested);
+        let is_common = volumes.desired.iter().all(|other| other.requested == volume.requested);
         (target, volume.is_own_request || volume.resize_error.is_some() || is_common)
     } else {
         // The volume is large enough, so a refusal is not retried.
-        let is_refused = volumes.surroundings.resize_refusal.is_some();
-        (capacity.saturating_add(MEBI), volume.is_own_request && !is_refused)
+        let is_rejected = volumes.infra.resize_rejection.is_some();
+        (capacity.saturating_add(MIB), volume.is_own_request && !is_rejected)
     };
     (may_lower && to < volume.requested).then_some(to)
 }
 
 /// What is not as large as it is to be.
-pub fn awaited(volumes: &Volumes) -> Option<Act> {
-    if let Some(size) = template_due(volumes) {
-        return Some(Act::AwaitSet { size });
+pub fn pending(volumes: &Volumes) -> Option<Action> {
+    if let Some(size) = new_template_size(volumes) {
+        return Some(Action::AwaitSet { size });
     }
     let claims = names(too_small(volumes))?;
-    Some(Act::AwaitGrowth {
+    Some(Action::AwaitGrowth {
         claims,
         to: target(volumes),
     })
@@ -58,14 +58,14 @@ pub fn awaited(volumes: &Volumes) -> Option<Act> {
 /// For people: why the volumes do not get there.
 pub fn failure(volumes: &Volumes) -> Option<String> {
     let to = target(volumes);
-    let is_wrong = |volume: &Volume| volume.requested < to || lowered(volumes, volume).is_some();
-    let is_due = template_due(volumes).is_some() || too_small(volumes).any(is_wrong);
+    let needs_write = |volume: &Volume| volume.requested < to || lowered(volumes, volume).is_some();
+    let is_due = new_template_size(volumes).is_some() || too_small(volumes).any(needs_write);
     let failed = |volume: &Volume| Some(format!("{} is not expanded: {}", volume.claim, volume.resize_error.as_ref()?));
-    let refusal = volumes.surroundings.resize_refusal.clone().filter(|_| is_due);
-    refusal.or_else(|| too_small(volumes).find_map(failed))
+    let rejection = volumes.infra.resize_rejection.clone().filter(|_| is_due);
+    rejection.or_else(|| too_small(volumes).find_map(failed))
 }
 
-fn template_due(volumes: &Volumes) -> Option<u64> {
+fn new_template_size(volumes: &Volumes) -> Option<u64> {
     let size = volumes.size_for_new();
     (volumes.template? != size).then_some(size)
 }
@@ -73,7 +73,7 @@ fn template_due(volumes: &Volumes) -> Option<u64> {
 /// Only a claim that is bound can be expanded.
 fn too_small(volumes: &Volumes) -> impl Iterator<Item = &Volume> {
     let to = target(volumes);
-    let kept = volumes.wanted.iter().filter(|volume| volume.loss.is_none());
+    let kept = volumes.desired.iter().filter(|volume| volume.loss.is_none());
     kept.filter(move |volume| volume.capacity.is_some_and(|capacity| capacity < to))
 }
 
@@ -84,13 +84,13 @@ fn names<'a>(volumes: impl Iterator<Item = &'a Volume>) -> Option<Vec<String>> {
 
 /// All members hold the same data, so all volumes follow the fullest.
 pub fn target(volumes: &Volumes) -> u64 {
-    let needs = volumes.wanted.iter().filter_map(|volume| need(volume, volumes.auto_grow.as_ref()?));
-    needs.fold(volumes.agreed_size(), u64::max)
+    let sizes = volumes.desired.iter().filter_map(|volume| auto_grow_size(volume, volumes.auto_grow.as_ref()?));
+    sizes.fold(volumes.min_size(), u64::max)
 }
 
 /// The size that a full volume grows to. It is computed from the file system that was found full, not from the claim: a report from
 /// before an expansion then asks for the same size again, not for the next.
-fn need(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
+fn auto_grow_size(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
     let capacity = volume
         .capacity
         .filter(|capacity| *capacity >= volume.requested || volume.resize_error.is_some())?;
@@ -100,8 +100,8 @@ fn need(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
         // A directory of a shared file system: a larger claim does not help against the files of others.
         false => (capacity, volume.used),
     };
-    let part = |percent: u32| size.saturating_mul(u64::from(percent)) / 100;
-    let larger = size.saturating_add(part(policy.by_percent)).checked_next_multiple_of(MEBI)?;
+    let percent_of = |percent: u32| size.saturating_mul(u64::from(percent)) / 100;
+    let larger = size.saturating_add(percent_of(policy.by_percent)).checked_next_multiple_of(MIB)?;
     let larger = larger.min(policy.max.bytes().ok()?);
-    (used >= part(policy.at_percent) && larger > capacity).then_some(larger)
+    (used >= percent_of(policy.at_percent) && larger > capacity).then_some(larger)
 }

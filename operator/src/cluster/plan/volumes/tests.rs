@@ -1,16 +1,16 @@
 //! Through the whole plan, because the rules' places in its order are half of what they do.
 
-use kvfleet_api::admin::{ChangeKind, DiskRoom, MemberState};
+use kvfleet_api::admin::{ChangeKind, DiskStats, MemberState};
 use kvfleet_crds::cluster::{AutoGrow, Formation, WhenScaled};
 
 use super::*;
 use crate::cluster::{
-    observe::volumes::{Loss, Volume},
+    observe::volumes::{VolumeLoss, Volume},
     plan::{
         Step,
-        evidence::{Evidence, Run},
-        fixtures::{evidence, member},
-        group::{Group, Running},
+        input::{PlanInput, PodFlags},
+        fixtures::{plan_input, member},
+        group::{GroupView, ActiveChange},
         membership, plan,
     },
 };
@@ -29,33 +29,33 @@ fn volume(ordinal: u32) -> Volume {
 }
 
 /// Members that are well and follow `p0`, on volumes of 10Gi.
-fn well(count: u32) -> Evidence {
-    let heard: Vec<_> = (1..=count).map(|id| Some((id.into(), MemberState::Member))).collect();
-    let mut seen = evidence(Formation::Formed, &heard);
-    for place in &mut seen.places {
-        place.run = Some(Run {
+fn healthy(count: u32) -> PlanInput {
+    let reports: Vec<_> = (1..=count).map(|id| Some((id.into(), MemberState::Member))).collect();
+    let mut input = plan_input(Formation::Formed, &reports);
+    for slot in &mut input.slots {
+        slot.flags = Some(PodFlags {
             ready: true,
             running: true,
-            ..Run::default()
+            ..PodFlags::default()
         });
     }
     let members = (0..count).map(|ordinal| member(ordinal, u64::from(ordinal) + 1, true)).collect();
-    (seen.desired, seen.leader) = (count, Some("p0".to_owned()));
-    seen.group = Some(Group { members, running: None });
-    seen.volumes.wanted = (0..count).map(volume).collect();
-    (seen.volumes.size, seen.volumes.template) = (10 * GI, Some(10 * GI));
-    assert_eq!(plan(&seen), Step::Converged);
-    seen
+    (input.desired, input.leader) = (count, Some("p0".to_owned()));
+    input.group = Some(GroupView { members, active_change: None });
+    input.volumes.desired = (0..count).map(volume).collect();
+    (input.volumes.size, input.volumes.template) = (10 * GI, Some(10 * GI));
+    assert_eq!(plan(&input), Step::Converged);
+    input
 }
 
-fn stop(seen: &mut Evidence, ordinal: usize) {
-    (seen.places[ordinal].heard, seen.places[ordinal].run) = (None, Some(Run::default()));
-    seen.group.as_mut().unwrap().members[ordinal].heard = false;
+fn stop(input: &mut PlanInput, ordinal: usize) {
+    (input.slots[ordinal].reported, input.slots[ordinal].flags) = (None, Some(PodFlags::default()));
+    input.group.as_mut().unwrap().members[ordinal].reachable = false;
 }
 
-fn act(seen: &Evidence) -> Option<Act> {
-    match plan(seen) {
-        Step::Volumes(act) => Some(act),
+fn action(input: &PlanInput) -> Option<Action> {
+    match plan(input) {
+        Step::Volumes(action) => Some(action),
         _ => None,
     }
 }
@@ -64,288 +64,288 @@ fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-fn grow(claims: &[&str], to: u64) -> Option<Act> {
-    Some(Act::Grow { claims: names(claims), to })
+fn grow(claims: &[&str], to: u64) -> Option<Action> {
+    Some(Action::Grow { claims: names(claims), to })
 }
 
 #[track_caller]
-fn waits(seen: &Evidence, words: &str) {
+fn assert_waits(input: &PlanInput, fragment: &str) {
     assert!(
-        matches!(act(seen), Some(Act::Wait(what)) if what.contains(words)),
+        matches!(action(input), Some(Action::Wait(message)) if message.contains(fragment)),
         "{:?}",
-        plan(seen)
+        plan(input)
     );
 }
 
 #[test]
-fn growth_goes_on_from_any_write_and_never_lowers_a_users_request() {
-    let mut seen = well(3);
-    seen.volumes.size = 20 * GI;
-    seen.volumes.wanted[2].requested = 50 * GI;
+fn expansion_resumes_after_any_write_and_keeps_larger_user_requests() {
+    let mut input = healthy(3);
+    input.volumes.size = 20 * GI;
+    input.volumes.desired[2].requested = 50 * GI;
     // Full disks may have cost the group its leader.
-    (seen.group, seen.leader) = (None, None);
-    assert_eq!(act(&seen), Some(Act::RemakeSet { size: 20 * GI }));
-    seen.volumes.template = Some(20 * GI);
-    assert_eq!(act(&seen), grow(&["c0", "c1"], 20 * GI));
-    seen.volumes.wanted[0].requested = 20 * GI;
-    assert_eq!(act(&seen), grow(&["c1"], 20 * GI));
-    seen.volumes.wanted[1].requested = 20 * GI;
-    assert!(matches!(act(&seen), Some(Act::AwaitGrowth { .. })));
-    seen.volumes.wanted[1].resize_error = Some("the pool is full".to_owned());
-    assert!(growth::failure(&seen.volumes).unwrap().contains("the pool is full"));
-    for volume in &mut seen.volumes.wanted {
+    (input.group, input.leader) = (None, None);
+    assert_eq!(action(&input), Some(Action::RecreateSet { size: 20 * GI }));
+    input.volumes.template = Some(20 * GI);
+    assert_eq!(action(&input), grow(&["c0", "c1"], 20 * GI));
+    input.volumes.desired[0].requested = 20 * GI;
+    assert_eq!(action(&input), grow(&["c1"], 20 * GI));
+    input.volumes.desired[1].requested = 20 * GI;
+    assert!(matches!(action(&input), Some(Action::AwaitGrowth { .. })));
+    input.volumes.desired[1].resize_error = Some("the pool is full".to_owned());
+    assert!(growth::failure(&input.volumes).unwrap().contains("the pool is full"));
+    for volume in &mut input.volumes.desired {
         volume.capacity = Some(volume.requested);
     }
-    assert_eq!(plan(&seen), Step::Converged);
+    assert_eq!(plan(&input), Step::Converged);
 }
 
 /// Claims of 10Gi that ask for 1000Gi, under a spec that was corrected to `size`.
-fn overasked(size: u64) -> Evidence {
-    let mut seen = well(3);
-    (seen.volumes.size, seen.volumes.template) = (size, Some(size));
-    for volume in &mut seen.volumes.wanted {
+fn oversized(size: u64) -> PlanInput {
+    let mut input = healthy(3);
+    (input.volumes.size, input.volumes.template) = (size, Some(size));
+    for volume in &mut input.volumes.desired {
         (volume.requested, volume.is_own_request) = (1_000 * GI, true);
     }
-    seen
+    input
 }
 
-fn lower(claims: &[&str], to: u64) -> Option<Act> {
-    Some(Act::Lower { claims: names(claims), to })
-}
-
-#[test]
-fn a_pending_request_that_is_too_large_is_lowered_unless_a_user_made_it() {
-    let mut seen = overasked(20 * GI);
-    assert_eq!(act(&seen), lower(&["c0", "c1", "c2"], 20 * GI));
-    seen.volumes.wanted.iter_mut().for_each(|volume| volume.is_own_request = false);
-    assert_eq!(act(&seen), lower(&["c0", "c1", "c2"], 20 * GI), "left by an earlier operator");
-    seen.volumes.wanted[0].requested = 20 * GI;
-    seen.volumes.wanted[1].resize_error = Some("too large".to_owned());
-    assert_eq!(act(&seen), lower(&["c1"], 20 * GI));
-
-    let mut seen = overasked(20 * GI);
-    seen.volumes.wanted[0].capacity = Some(1_000 * GI);
-    assert_eq!(act(&seen), lower(&["c1", "c2"], 20 * GI), "a volume cannot shrink");
-    seen.volumes.surroundings.resize_refusal = Some("no".to_owned());
-    assert_eq!(growth::failure(&seen.volumes).as_deref(), Some("no"));
+fn lower(claims: &[&str], to: u64) -> Option<Action> {
+    Some(Action::Lower { claims: names(claims), to })
 }
 
 #[test]
-fn an_expansion_that_is_taken_back_is_lowered_as_far_as_kubernetes_allows() {
-    let (mut seen, least) = (overasked(10 * GI), 10 * GI + (1 << 20));
-    seen.volumes.wanted[1].requested = least;
-    seen.volumes.wanted[2].is_own_request = false;
-    assert_eq!(act(&seen), lower(&["c0"], least));
-    seen.volumes.surroundings.resize_refusal = Some("no".to_owned());
-    assert_eq!((plan(&seen), growth::failure(&seen.volumes)), (Step::Converged, None));
+fn oversized_pending_request_is_lowered_unless_a_user_made_it() {
+    let mut input = oversized(20 * GI);
+    assert_eq!(action(&input), lower(&["c0", "c1", "c2"], 20 * GI));
+    input.volumes.desired.iter_mut().for_each(|volume| volume.is_own_request = false);
+    assert_eq!(action(&input), lower(&["c0", "c1", "c2"], 20 * GI), "left by an earlier operator");
+    input.volumes.desired[0].requested = 20 * GI;
+    input.volumes.desired[1].resize_error = Some("too large".to_owned());
+    assert_eq!(action(&input), lower(&["c1"], 20 * GI));
+
+    let mut input = oversized(20 * GI);
+    input.volumes.desired[0].capacity = Some(1_000 * GI);
+    assert_eq!(action(&input), lower(&["c1", "c2"], 20 * GI), "a volume cannot shrink");
+    input.volumes.infra.resize_rejection = Some("no".to_owned());
+    assert_eq!(growth::failure(&input.volumes).as_deref(), Some("no"));
 }
 
 #[test]
-fn a_failed_expansion_does_not_stop_automatic_growth() {
-    let mut seen = well(1);
-    seen.volumes.auto_grow = Some(AutoGrow {
+fn reverted_expansion_is_lowered_as_far_as_kubernetes_allows() {
+    let (mut input, min) = (oversized(10 * GI), 10 * GI + (1 << 20));
+    input.volumes.desired[1].requested = min;
+    input.volumes.desired[2].is_own_request = false;
+    assert_eq!(action(&input), lower(&["c0"], min));
+    input.volumes.infra.resize_rejection = Some("no".to_owned());
+    assert_eq!((plan(&input), growth::failure(&input.volumes)), (Step::Converged, None));
+}
+
+#[test]
+fn failed_expansion_does_not_stop_auto_grow() {
+    let mut input = healthy(1);
+    input.volumes.auto_grow = Some(AutoGrow {
         at_percent: 80,
         by_percent: 20,
         max: "1Ti".into(),
     });
-    let volume = &mut seen.volumes.wanted[0];
+    let volume = &mut input.volumes.desired[0];
     (volume.requested, volume.resize_error) = (1_000 * GI, Some("too large".to_owned()));
-    volume.disk = Some(DiskRoom { size: 10 * GI, room: GI });
-    assert_eq!(act(&seen), lower(&["c0"], 12 * GI));
+    volume.disk = Some(DiskStats { size: 10 * GI, room: GI });
+    assert_eq!(action(&input), lower(&["c0"], 12 * GI));
 }
 
 #[test]
-fn a_refused_expansion_holds_up_nothing_and_ends_with_the_old_size() {
-    let mut seen = well(3);
-    (seen.volumes.size, seen.volumes.template) = (20 * GI, Some(20 * GI));
-    seen.volumes.surroundings.resize_backs_off = true;
-    seen.volumes.surroundings.resize_refusal = Some("no".to_owned());
-    seen.places[2].run.as_mut().unwrap().outdated = true;
-    assert!(matches!(plan(&seen), Step::Restart(_)));
-    assert_eq!(growth::failure(&seen.volumes).as_deref(), Some("no"));
-    (seen.volumes.size, seen.volumes.template) = (10 * GI, Some(10 * GI));
-    assert_eq!(growth::failure(&seen.volumes), None);
+fn rejected_expansion_blocks_nothing_and_clears_when_reverted() {
+    let mut input = healthy(3);
+    (input.volumes.size, input.volumes.template) = (20 * GI, Some(20 * GI));
+    input.volumes.infra.resize_backoff = true;
+    input.volumes.infra.resize_rejection = Some("no".to_owned());
+    input.slots[2].flags.as_mut().unwrap().outdated = true;
+    assert!(matches!(plan(&input), Step::Restart(_)));
+    assert_eq!(growth::failure(&input.volumes).as_deref(), Some("no"));
+    (input.volumes.size, input.volumes.template) = (10 * GI, Some(10 * GI));
+    assert_eq!(growth::failure(&input.volumes), None);
 }
 
 #[test]
-fn all_volumes_follow_a_full_one_once_and_up_to_the_maximum() {
-    let with = |max: &str, size: u64, room: u64| {
-        let mut seen = well(3);
-        seen.volumes.auto_grow = Some(AutoGrow {
+fn full_volume_grows_all_volumes_once_up_to_the_maximum() {
+    let with = |max: &str, size: u64, free: u64| {
+        let mut input = healthy(3);
+        input.volumes.auto_grow = Some(AutoGrow {
             at_percent: 80,
             by_percent: 20,
             max: max.into(),
         });
-        seen.volumes.wanted[1].disk = Some(DiskRoom {
+        input.volumes.desired[1].disk = Some(DiskStats {
             size: size * GI,
-            room: room * GI,
+            room: free * GI,
         });
-        seen
+        input
     };
-    assert_eq!(act(&with("1Ti", 10, 3)), None);
-    assert_eq!(act(&with("1Ti", 500, 1)), None, "others have filled a shared file system");
-    assert_eq!(act(&with("10Gi", 10, 2)), None);
-    assert_eq!(act(&with("11Gi", 10, 2)), grow(&["c0", "c1", "c2"], 11 * GI));
-    let mut seen = with("1Ti", 10, 2);
-    assert_eq!(act(&seen), grow(&["c0", "c1", "c2"], 12 * GI));
-    for volume in &mut seen.volumes.wanted {
+    assert_eq!(action(&with("1Ti", 10, 3)), None);
+    assert_eq!(action(&with("1Ti", 500, 1)), None, "others have filled a shared file system");
+    assert_eq!(action(&with("10Gi", 10, 2)), None);
+    assert_eq!(action(&with("11Gi", 10, 2)), grow(&["c0", "c1", "c2"], 11 * GI));
+    let mut input = with("1Ti", 10, 2);
+    assert_eq!(action(&input), grow(&["c0", "c1", "c2"], 12 * GI));
+    for volume in &mut input.volumes.desired {
         (volume.requested, volume.capacity, volume.grown_to) = (12 * GI, Some(12 * GI), 12 * GI);
     }
-    assert_eq!(act(&seen), Some(Act::RemakeSet { size: 12 * GI }));
-    seen.volumes.template = Some(12 * GI);
-    assert_eq!(act(&seen), None, "the report is from before the expansion");
+    assert_eq!(action(&input), Some(Action::RecreateSet { size: 12 * GI }));
+    input.volumes.template = Some(12 * GI);
+    assert_eq!(action(&input), None, "the report is from before the expansion");
 }
 
 #[test]
-fn members_on_deleted_claims_go_one_at_a_time() {
-    let mut seen = well(5);
-    for volume in &mut seen.volumes.wanted[1..] {
-        volume.loss = Some(Loss::Deleted);
+fn members_on_deleted_claims_are_evicted_one_at_a_time() {
+    let mut input = healthy(5);
+    for volume in &mut input.volumes.desired[1..] {
+        volume.loss = Some(VolumeLoss::Deleted);
     }
-    assert_eq!(act(&seen), Some(Act::Evict("p1".to_owned())));
-    stop(&mut seen, 1);
-    assert_eq!(act(&seen), Some(Act::DeletePod("p1".to_owned())));
-    seen.fenced = names(&["p1"]);
-    waits(&seen, "fencedMembers");
-    seen.fenced.clear();
-    seen.volumes.wanted[1].loss = None;
-    waits(&seen, "until p1 is ready");
+    assert_eq!(action(&input), Some(Action::Evict("p1".to_owned())));
+    stop(&mut input, 1);
+    assert_eq!(action(&input), Some(Action::DeletePod("p1".to_owned())));
+    input.fenced = names(&["p1"]);
+    assert_waits(&input, "fencedMembers");
+    input.fenced.clear();
+    input.volumes.desired[1].loss = None;
+    assert_waits(&input, "until p1 is ready");
 }
 
 #[test]
-fn the_only_copy_is_not_restarted_but_may_be_scaled_out() {
-    let mut seen = well(1);
-    seen.volumes.wanted[0].loss = Some(Loss::Deleted);
-    seen.places[0].run.as_mut().unwrap().outdated = true;
-    waits(&seen, "only copy");
-    let mut crashing = seen.clone();
+fn only_copy_is_not_restarted_but_can_scale_out() {
+    let mut input = healthy(1);
+    input.volumes.desired[0].loss = Some(VolumeLoss::Deleted);
+    input.slots[0].flags.as_mut().unwrap().outdated = true;
+    assert_waits(&input, "only copy");
+    let mut crashing = input.clone();
     stop(&mut crashing, 0);
-    crashing.places[0].run = Some(Run {
+    crashing.slots[0].flags = Some(PodFlags {
         outdated: true,
         blocked: true,
-        ..Run::default()
+        ..PodFlags::default()
     });
-    crashing.expendable = names(&["p0"]);
-    waits(&crashing, "only copy");
-    seen.desired = 3;
-    seen.places.extend(well(3).places.split_off(1));
-    assert!(matches!(plan(&seen), Step::Change(_)));
+    crashing.recreatable = names(&["p0"]);
+    assert_waits(&crashing, "only copy");
+    input.desired = 3;
+    input.slots.extend(healthy(3).slots.split_off(1));
+    assert!(matches!(plan(&input), Step::Change(_)));
 }
 
 #[test]
-fn a_lost_claim_goes_only_while_a_majority_has_the_data() {
-    for loss in [Loss::VolumeGone, Loss::NodeGone("n".to_owned())] {
-        let mut seen = well(5);
+fn lost_claim_is_deleted_only_if_a_majority_has_the_data() {
+    for loss in [VolumeLoss::VolumeGone, VolumeLoss::NodeGone("n".to_owned())] {
+        let mut input = healthy(5);
         for ordinal in [3, 4] {
-            stop(&mut seen, ordinal);
-            seen.volumes.wanted[ordinal].loss = Some(loss.clone());
+            stop(&mut input, ordinal);
+            input.volumes.desired[ordinal].loss = Some(loss.clone());
         }
         assert_eq!(
-            act(&seen),
-            Some(Act::DeleteLost {
+            action(&input),
+            Some(Action::DeleteLost {
                 claim: "c3".to_owned(),
                 loss
             })
         );
-        let mut silent = seen.clone();
-        silent.places[2].heard = None;
-        waits(&silent, "a majority");
-        seen.group.as_mut().unwrap().members[2].caught_up = false;
-        waits(&seen, "a majority");
-        seen.group = None;
-        waits(&seen, "a primary");
+        let mut unresponsive = input.clone();
+        unresponsive.slots[2].reported = None;
+        assert_waits(&unresponsive, "a majority");
+        input.group.as_mut().unwrap().members[2].caught_up = false;
+        assert_waits(&input, "a majority");
+        input.group = None;
+        assert_waits(&input, "a primary");
     }
 }
 
 #[test]
-fn a_pod_without_a_node_goes_by_force_only_where_nothing_rests_on_it() {
-    let mut seen = well(3);
-    stop(&mut seen, 2);
-    seen.volumes.surroundings.nodeless = [("p2".to_owned(), "n".to_owned())].into();
-    assert!(matches!(act(&seen), Some(Act::ForceDelete { pod, .. }) if pod == "p2"));
-    let hindrances: [fn(&mut Evidence); 4] = [
-        |seen| seen.group.as_mut().unwrap().members[2].heard = true,
-        |seen| seen.group.as_mut().unwrap().members[1].caught_up = false,
-        |seen| seen.group = None,
-        |seen| seen.fenced = names(&["p2"]),
+fn pod_on_deleted_node_is_force_deleted_only_if_safe() {
+    let mut input = healthy(3);
+    stop(&mut input, 2);
+    input.volumes.infra.node_deleted = [("p2".to_owned(), "n".to_owned())].into();
+    assert!(matches!(action(&input), Some(Action::ForceDelete { pod, .. }) if pod == "p2"));
+    let blockers: [fn(&mut PlanInput); 4] = [
+        |input| input.group.as_mut().unwrap().members[2].reachable = true,
+        |input| input.group.as_mut().unwrap().members[1].caught_up = false,
+        |input| input.group = None,
+        |input| input.fenced = names(&["p2"]),
     ];
-    for (number, hinder) in hindrances.iter().enumerate() {
-        let mut seen = seen.clone();
-        hinder(&mut seen);
-        assert_eq!(loss::next(&seen), None, "{number}");
+    for (number, block) in blockers.iter().enumerate() {
+        let mut input = input.clone();
+        block(&mut input);
+        assert_eq!(loss::next(&input), None, "{number}");
     }
 }
 
 #[test]
-fn a_claim_is_retired_after_its_member_and_its_pod_while_all_others_are_well() {
-    let mut seen = well(3);
-    (seen.volumes.surplus, seen.volumes.when_scaled) = (vec![volume(3)], WhenScaled::Delete);
-    assert!(matches!(act(&seen), Some(Act::DeleteRetired { claim, .. }) if claim == "c3"));
-    let hindrances: [fn(&mut Evidence); 7] = [
-        |seen| seen.volumes.surplus[0].is_leftover = true,
-        |seen| seen.volumes.when_scaled = WhenScaled::Retain,
-        |seen| seen.group.as_mut().unwrap().members.push(member(3, 4, false)),
-        |seen| seen.places = well(4).places,
-        |seen| stop(seen, 2),
-        |seen| seen.group = None,
-        |seen| {
-            seen.group.as_mut().unwrap().running = Some(Running {
+fn surplus_claim_is_deleted_last_and_only_in_a_healthy_group() {
+    let mut input = healthy(3);
+    (input.volumes.surplus, input.volumes.when_scaled) = (vec![volume(3)], WhenScaled::Delete);
+    assert!(matches!(action(&input), Some(Action::DeleteRetired { claim, .. }) if claim == "c3"));
+    let blockers: [fn(&mut PlanInput); 7] = [
+        |input| input.volumes.surplus[0].is_leftover = true,
+        |input| input.volumes.when_scaled = WhenScaled::Retain,
+        |input| input.group.as_mut().unwrap().members.push(member(3, 4, false)),
+        |input| input.slots = healthy(4).slots,
+        |input| stop(input, 2),
+        |input| input.group = None,
+        |input| {
+            input.group.as_mut().unwrap().active_change = Some(ActiveChange {
                 kind: ChangeKind::Replace,
                 id: 4,
                 progress: String::new(),
             })
         },
     ];
-    for (number, hinder) in hindrances.iter().enumerate() {
-        let mut seen = seen.clone();
-        hinder(&mut seen);
-        assert_eq!(loss::retired(&seen), None, "{number}");
+    for (number, block) in blockers.iter().enumerate() {
+        let mut input = input.clone();
+        block(&mut input);
+        assert_eq!(loss::delete_retired(&input), None, "{number}");
     }
 }
 
 #[test]
 fn leadership_moves_only_to_a_node_that_is_not_cordoned() {
     let with = |cordoned: &[&str]| {
-        let mut seen = well(3);
-        seen.volumes.surroundings.cordoned = names(cordoned);
-        seen
+        let mut input = healthy(3);
+        input.volumes.infra.cordoned = names(cordoned);
+        input
     };
-    assert_eq!(act(&with(&["p1"])), None);
-    assert_eq!(act(&with(&["p0", "p1", "p2"])), None);
-    let mut seen = with(&["p0", "p1"]);
+    assert_eq!(action(&with(&["p1"])), None);
+    assert_eq!(action(&with(&["p0", "p1", "p2"])), None);
+    let mut input = with(&["p0", "p1"]);
     assert_eq!(
-        act(&seen),
-        Some(Act::HandOver {
+        action(&input),
+        Some(Action::TransferLeadership {
             from: "p0".to_owned(),
             to: vec![3]
         })
     );
-    seen.volumes.wanted[2].disk = Some(DiskRoom { size: GI, room: 0 });
-    assert_eq!(act(&seen), None);
-    seen = with(&["p0"]);
-    seen.volumes.surroundings.handed_over_lately = true;
-    assert_eq!(act(&seen), None);
+    input.volumes.desired[2].disk = Some(DiskStats { size: GI, room: 0 });
+    assert_eq!(action(&input), None);
+    input = with(&["p0"]);
+    input.volumes.infra.transfer_cooldown = true;
+    assert_eq!(action(&input), None);
 }
 
 #[test]
-fn the_survivor_of_a_rebuild_is_scaled_away_only_after_another_has_joined() {
-    let mut seen = well(3);
-    (seen.desired, seen.leader) = (1, Some("p2".to_owned()));
-    seen.group.as_mut().unwrap().members = vec![member(2, 3, true)];
-    seen.places[0].heard = Some((9, MemberState::Blank));
-    let joins = membership::Act::AddLearner {
+fn rebuild_survivor_is_removed_only_after_another_member_joins() {
+    let mut input = healthy(3);
+    (input.desired, input.leader) = (1, Some("p2".to_owned()));
+    input.group.as_mut().unwrap().members = vec![member(2, 3, true)];
+    input.slots[0].reported = Some((9, MemberState::Blank));
+    let joins = membership::Action::AddLearner {
         pod: "p0".to_owned(),
         id: 9,
     };
-    assert!(matches!(plan(&seen), Step::Change(change) if change.act == joins));
+    assert!(matches!(plan(&input), Step::Change(change) if change.action == joins));
 }
 
 #[test]
-fn a_group_does_not_shrink_onto_a_claim_that_is_being_deleted() {
-    let mut seen = well(2);
-    seen.desired = 1;
-    seen.volumes.surplus = seen.volumes.wanted.split_off(1);
-    assert!(matches!(plan(&seen), Step::Change(change) if matches!(change.act, membership::Act::Remove { .. })));
-    seen.volumes.wanted[0].loss = Some(Loss::Deleted);
-    assert!(matches!(plan(&seen), Step::Change(change) if change.act.to_string().starts_with("p1 stays")));
+fn group_does_not_shrink_onto_a_deleted_claim() {
+    let mut input = healthy(2);
+    input.desired = 1;
+    input.volumes.surplus = input.volumes.desired.split_off(1);
+    assert!(matches!(plan(&input), Step::Change(change) if matches!(change.action, membership::Action::Remove { .. })));
+    input.volumes.desired[0].loss = Some(VolumeLoss::Deleted);
+    assert!(matches!(plan(&input), Step::Change(change) if change.action.to_string().starts_with("p1 stays")));
 }

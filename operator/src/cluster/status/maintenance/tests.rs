@@ -7,16 +7,16 @@ use kvfleet_crds::cluster::TrustStatus;
 use super::*;
 use crate::cluster::{
     fixtures,
-    observe::set::size,
-    plan::{evidence::Evidence, plan},
+    observe::sizing::size,
+    plan::{input::PlanInput, plan},
 };
 
 fn running() -> Observed {
     let mut observed = fixtures::observed("{storage: {size: 1Gi}}");
-    observed.status.shards = vec![ShardStatus::of(0, Formation::Formed)];
+    observed.status.shards = vec![ShardStatus::new(0, Formation::Formed)];
     for (ordinal, member) in (0..).zip(&mut observed.members) {
         let role = if ordinal == 0 { Role::Primary } else { Role::Follower };
-        (member.seen, member.report) = (Some(fixtures::pod("hash")), Some(fixtures::report(ordinal, role)));
+        (member.pod_info, member.report) = (Some(fixtures::pod("hash")), Some(fixtures::report(ordinal, role)));
     }
     observed
 }
@@ -28,14 +28,14 @@ fn add_claims(observed: &mut Observed) {
         .collect();
 }
 
-fn hibernate(observed: &mut Observed, wanted: bool) {
-    Arc::make_mut(&mut observed.cluster).spec.maintenance.hibernated = wanted;
+fn hibernate(observed: &mut Observed, hibernated: bool) {
+    Arc::make_mut(&mut observed.cluster).spec.maintenance.hibernated = hibernated;
 }
 
 /// The reasons of Available, Progressing and Degraded after one more look.
-fn look(observed: &mut Observed) -> String {
+fn reconcile(observed: &mut Observed) -> String {
     let outcome = Outcome {
-        step: Some(plan(&Evidence::of(observed, "hash"))),
+        step: Some(plan(&PlanInput::of(observed, "hash"))),
         unavailable_for: Duration::MAX,
         ..Outcome::default()
     };
@@ -45,34 +45,34 @@ fn look(observed: &mut Observed) -> String {
 }
 
 #[test]
-fn stopped_members_are_not_called_lost_until_they_fail_to_wake() {
+fn hibernated_members_are_lost_only_if_they_fail_to_wake() {
     let mut observed = running();
     add_claims(&mut observed);
     hibernate(&mut observed, true);
-    assert_eq!(look(&mut observed), "QuorumAvailable Hibernating Healthy");
+    assert_eq!(reconcile(&mut observed), "QuorumAvailable Hibernating Healthy");
     for member in &mut observed.members {
-        (member.seen, member.report) = (None, None);
+        (member.pod_info, member.report) = (None, None);
     }
-    assert_eq!(look(&mut observed), "Hibernated Hibernated Healthy");
-    assert_eq!((size(&observed), plan(&Evidence::of(&observed, "hash"))), (0, Step::Hibernate));
+    assert_eq!(reconcile(&mut observed), "Hibernated Hibernated Healthy");
+    assert_eq!((size(&observed), plan(&PlanInput::of(&observed, "hash"))), (0, Step::Hibernate));
     observed.claims.clear();
     hibernate(&mut observed, false);
     assert_eq!(size(&observed), 3);
     for _ in 0..2 {
-        assert_eq!(look(&mut observed), "Waking Waking Healthy");
+        assert_eq!(reconcile(&mut observed), "Waking Waking Healthy");
     }
     let mut awake = Observed {
         status: observed.status.clone(),
         ..running()
     };
-    assert_eq!(look(&mut awake), "QuorumAvailable Converged Healthy");
+    assert_eq!(reconcile(&mut awake), "QuorumAvailable Converged Healthy");
     observed.now += SignedDuration::from_mins(2);
-    assert_eq!(look(&mut observed), "QuorumLost Applying MemberMissing");
+    assert_eq!(reconcile(&mut observed), "QuorumLost Applying MemberMissing");
     assert!(observed.status.conditions[0].message.contains("spec.rebuild"));
 }
 
 #[test]
-fn hibernation_waits_for_a_claim_that_is_being_deleted() {
+fn deleted_claim_blocks_hibernation() {
     let mut observed = running();
     let mut claim = fixtures::claim("data-prod-s0-0", observed.cluster.metadata.uid.as_deref(), true);
     Arc::make_mut(&mut claim).metadata.deletion_timestamp = Some(Time(observed.now));
@@ -82,28 +82,28 @@ fn hibernation_waits_for_a_claim_that_is_being_deleted() {
 }
 
 #[test]
-fn a_rotation_is_progress() {
+fn ca_rotation_sets_progressing() {
     let mut observed = running();
     observed.status.trust = Some(TrustStatus {
         authority_expires_at: Time(observed.now),
         certificates_expire_at: Time(observed.now),
         rotation: Some("step 1 of 3".to_owned()),
     });
-    assert_eq!(look(&mut observed), "QuorumAvailable RotatingTrust Healthy");
+    assert_eq!(reconcile(&mut observed), "QuorumAvailable RotatingTrust Healthy");
 }
 
 #[test]
-fn a_lost_claim_holds_hibernation_and_is_not_called_kept() {
+fn lost_claim_blocks_hibernation_and_is_reported() {
     let mut observed = running();
     add_claims(&mut observed);
     Arc::make_mut(&mut observed.claims[1]).status.get_or_insert_default().phase = Some("Lost".to_owned());
     hibernate(&mut observed, true);
     assert_eq!(size(&observed), 3);
     for member in &mut observed.members {
-        (member.seen, member.report) = (None, None);
+        (member.pod_info, member.report) = (None, None);
     }
     observed.claims.pop();
-    assert!(!look(&mut observed).ends_with("Healthy"));
+    assert!(!reconcile(&mut observed).ends_with("Healthy"));
     assert!(
         observed.status.conditions[0]
             .message

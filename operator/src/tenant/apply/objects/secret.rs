@@ -13,7 +13,7 @@ use kvfleet_identity::Signer;
 
 /// What a Secret is made of.
 #[derive(Debug)]
-pub struct Credentials<'a> {
+pub struct SecretInput<'a> {
     pub name: &'a str,
     pub namespace: &'a str,
     pub owner: OwnerReference,
@@ -22,38 +22,38 @@ pub struct Credentials<'a> {
     pub cluster_id: &'a str,
     pub endpoint: &'a str,
     /// The tenant as the log has it.
-    pub placed: &'a TenantStatus,
+    pub stored: &'a TenantStatus,
     /// The shard whose log that is: members route requests by it.
     pub shard: u32,
 }
 
 /// Returns the claims of the tenant's current token.
-pub fn claims(cluster_id: &str, placed: &TenantStatus, shard: u32) -> Claims {
+pub fn claims(cluster_id: &str, stored: &TenantStatus, shard: u32) -> Claims {
     Claims {
         iss: cluster_id.to_owned(),
-        sub: placed.name.clone(),
-        tid: placed.id,
+        sub: stored.name.clone(),
+        tid: stored.id,
         scope: "read write".to_owned(),
-        r#gen: placed.config.credential_generation,
-        iat: placed.credential_issued_at,
+        r#gen: stored.config.credential_generation,
+        iat: stored.credential_issued_at,
         exp: None,
         shard,
     }
 }
 
 /// The tenant's name, URL and token, for programs to mount.
-pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
-    let Credentials {
+pub fn secret(input: SecretInput<'_>, signer: &Signer) -> Secret {
+    let SecretInput {
         name,
         namespace,
         owner,
         cluster,
         cluster_id,
         endpoint,
-        placed,
+        stored,
         shard,
-    } = credentials;
-    let token = signer.sign(&claims(cluster_id, placed, shard));
+    } = input;
+    let token = signer.sign(&claims(cluster_id, stored, shard));
     let entry = |key: &str, value: &str| (key.to_owned(), ByteString(value.as_bytes().to_vec()));
     let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     Secret {
@@ -66,7 +66,7 @@ pub fn secret(credentials: Credentials<'_>, signer: &Signer) -> Secret {
         },
         type_: Some("Opaque".to_owned()),
         data: Some(BTreeMap::from([
-            entry("tenant", &placed.name),
+            entry("tenant", &stored.name),
             entry("endpoint", endpoint),
             entry("token", &token),
         ])),
@@ -85,11 +85,11 @@ mod tests {
 
     #[test]
     fn the_secret_holds_what_a_program_needs_and_no_key() {
-        let placed = TenantStatus {
+        let stored = TenantStatus {
             name: "shop".to_owned(),
             id: 7,
             credential_issued_at: 1_790_000_000,
-            ..fixtures::placed()
+            ..fixtures::stored_tenant()
         };
         let owner = OwnerReference {
             api_version: "kvfleet.dev/v1alpha1".to_owned(),
@@ -100,7 +100,7 @@ mod tests {
             block_owner_deletion: Some(true),
         };
         let secret = secret(
-            Credentials {
+            SecretInput {
                 name: "acme-kv-credentials",
                 namespace: "apps",
                 owner,
@@ -108,7 +108,7 @@ mod tests {
                 cluster_id: "7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11",
                 endpoint: "http://prod.apps.svc:8080/api/v1/tenants/shop",
                 shard: 0,
-                placed: &placed,
+                stored: &stored,
             },
             &Signer::from_pem(KEY).unwrap(),
         );

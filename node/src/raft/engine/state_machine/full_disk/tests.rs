@@ -6,28 +6,28 @@ use bytes::Bytes;
 
 use super::*;
 use crate::{
-    raft::engine::types::{Data, Payload, log_id},
+    raft::engine::types::{EntryData, Payload, log_id},
     state::{Command, Level, Proposal, Views},
-    storage::{FjallStore, Reader, Write},
+    storage::{FjallStore, Reader, RowWrite},
 };
 
 /// Free bytes with which the store is opened again on the file system of these tests.
-const ENOUGH: u64 = 32 << 20;
+const MIN_FREE_BYTES: u64 = 32 << 20;
 
 /// Fails so many writes, in its way.
-struct Failing {
+struct FailingStore {
     store: FjallStore,
     failures: u32,
     source: fn() -> fjall::Error,
     free: u64,
 }
 
-impl Store for Failing {
-    fn write(&mut self, batch: Vec<Write>) -> Result<(), StoreError> {
+impl Store for FailingStore {
+    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
         match self.failures.checked_sub(1) {
             None => self.store.write(batch),
-            Some(left) => {
-                self.failures = left;
+            Some(remaining) => {
+                self.failures = remaining;
                 Err(StoreError::Write {
                     rows: batch.len(),
                     source: (self.source)(),
@@ -47,8 +47,8 @@ impl Store for Failing {
     fn reopen(&mut self) -> Result<(), StoreError> {
         self.store.reopen()
     }
-    fn space(&self) -> Option<Space> {
-        Some(Space {
+    fn space(&self) -> Option<FsSpace> {
+        Some(FsSpace {
             total: 1 << 30,
             free: self.free,
         })
@@ -69,9 +69,9 @@ fn applied(views: &Views) -> Option<u64> {
 }
 
 /// A machine on a disk with so much free, whose store fails in this way once it is told to.
-fn failing(directory: &Path, source: fn() -> fjall::Error, free: u64) -> (Machine<Failing>, Views) {
+fn failing(directory: &Path, source: fn() -> fjall::Error, free: u64) -> (Machine<FailingStore>, Views) {
     let store = FjallStore::open(directory).unwrap();
-    Machine::open(Failing {
+    Machine::open(FailingStore {
         store,
         failures: 0,
         source,
@@ -80,102 +80,108 @@ fn failing(directory: &Path, source: fn() -> fjall::Error, free: u64) -> (Machin
     .unwrap()
 }
 
-fn attempt(failures: u32, source: fn() -> fjall::Error, free: u64, progress: &Progress) -> io::Result<Vec<Response>> {
+fn attempt(failures: u32, source: fn() -> fjall::Error, free: u64, progress: &ApplyProgress) -> io::Result<Vec<Response>> {
     let directory = tempfile::tempdir().unwrap();
     let (mut machine, views) = failing(directory.path(), source, free);
     machine.store_mut().failures = failures;
-    let mut patience = Patience::NEW;
-    let answers = apply(&mut machine, &[entry(1, Payload::Blank)], progress, &mut patience)?;
+    let mut backoff = ReopenBackoff::NEW;
+    let responses = apply(&mut machine, &[entry(1, Payload::Blank)], progress, &mut backoff)?;
     assert_eq!(applied(&views), Some(1));
-    assert_eq!((progress.under_way(), progress.waits_for_space()), (None, false));
-    Ok(answers)
+    assert_eq!((progress.stalled_for(), progress.is_waiting_for_space()), (None, false));
+    Ok(responses)
 }
 
 #[test]
-fn a_batch_waits_for_space_and_is_applied() {
-    assert_eq!(attempt(1, full, 1 << 30, &Progress::default()).unwrap(), [Response::None]);
+fn batch_is_applied_after_waiting_for_space() {
+    assert_eq!(attempt(1, full, 1 << 30, &ApplyProgress::default()).unwrap(), [Response::None]);
     let no_descriptor = || fjall::Error::Io(io::Error::from_raw_os_error(24));
-    assert_eq!(attempt(1, no_descriptor, 1 << 30, &Progress::default()).unwrap(), [Response::None]);
+    assert_eq!(
+        attempt(1, no_descriptor, 1 << 30, &ApplyProgress::default()).unwrap(),
+        [Response::None]
+    );
     // The engine hides what failed in the background; the file system tells.
     let poisoned = || fjall::Error::Poisoned;
-    assert_eq!(attempt(1, poisoned, ENOUGH, &Progress::default()).unwrap(), [Response::None]);
+    assert_eq!(
+        attempt(1, poisoned, MIN_FREE_BYTES, &ApplyProgress::default()).unwrap(),
+        [Response::None]
+    );
 }
 
 /// The news of what failed in the background comes with the next batch.
 #[test]
-fn a_disk_that_was_full_and_is_not_any_more_excuses_what_failed_meanwhile() {
+fn background_failure_is_retried_if_the_disk_was_recently_full() {
     let directory = tempfile::tempdir().unwrap();
-    let (mut machine, _views) = failing(directory.path(), || fjall::Error::Poisoned, ENOUGH);
-    let (progress, mut patience) = (Progress::default(), Patience::NEW);
-    apply(&mut machine, &[entry(1, Payload::Blank)], &progress, &mut patience).unwrap();
+    let (mut machine, _views) = failing(directory.path(), || fjall::Error::Poisoned, MIN_FREE_BYTES);
+    let (progress, mut backoff) = (ApplyProgress::default(), ReopenBackoff::NEW);
+    apply(&mut machine, &[entry(1, Payload::Blank)], &progress, &mut backoff).unwrap();
     machine.store_mut().free = 1 << 30;
     machine.store_mut().failures = 1;
-    apply(&mut machine, &[entry(2, Payload::Blank)], &progress, &mut patience).unwrap();
+    apply(&mut machine, &[entry(2, Payload::Blank)], &progress, &mut backoff).unwrap();
     // Opened again on a disk with room: another failure has no excuse.
     machine.store_mut().failures = 1;
-    assert!(apply(&mut machine, &[entry(3, Payload::Blank)], &progress, &mut patience).is_err());
+    assert!(apply(&mut machine, &[entry(3, Payload::Blank)], &progress, &mut backoff).is_err());
 }
 
 #[test]
 fn every_other_failure_is_fatal() {
     let broken = || fjall::Error::Io(io::Error::other("input/output error"));
-    let error = attempt(1, broken, 0, &Progress::default()).unwrap_err();
+    let error = attempt(1, broken, 0, &ApplyProgress::default()).unwrap_err();
     assert!(error.to_string().contains("cannot write a batch"), "{error}");
-    assert!(attempt(1, || fjall::Error::Poisoned, 1 << 30, &Progress::default()).is_err());
+    assert!(attempt(1, || fjall::Error::Poisoned, 1 << 30, &ApplyProgress::default()).is_err());
 }
 
 /// What follows a level that the program does not know may be of a form that it cannot read. The level is the reason that is told.
 #[test]
-fn an_entry_that_cannot_be_read_behind_a_raise_is_no_damage() {
+fn undecodable_entry_after_a_level_raise_reports_the_level() {
     let directory = tempfile::tempdir().unwrap();
     let store = FjallStore::open(directory.path()).unwrap();
-    let (mut machine, views) = Machine::open_knowing(store, Level::FIRST).unwrap();
+    let (mut machine, views) = Machine::open_with_max_level(store, Level::FIRST).unwrap();
     let raise = Proposal {
-        stamp_ms: 1,
+        time_ms: 1,
         command: Command::RaiseLevel { level: Level(2) },
     };
-    let normal = |bytes| Payload::Normal(Data(bytes));
+    let normal = |bytes| Payload::Normal(EntryData(bytes));
     let entries = [
         entry(1, Payload::Blank),
         entry(2, normal(raise.encode())),
         entry(3, normal(Bytes::from_static(&[0x7f, 1]))),
     ];
     let attempt = |machine: &mut Machine<_>| {
-        let mut patience = Patience::NEW;
-        let error = apply(machine, &entries, &Progress::default(), &mut patience).unwrap_err();
+        let mut backoff = ReopenBackoff::NEW;
+        let error = apply(machine, &entries, &ApplyProgress::default(), &mut backoff).unwrap_err();
         error.to_string()
     };
-    let told = attempt(&mut machine);
+    let message = attempt(&mut machine);
     assert!(
-        told.contains("this data is of feature level 2, this program knows up to 1"),
-        "{told}"
+        message.contains("this data is of feature level 2, this program knows up to 1"),
+        "{message}"
     );
     assert_eq!(applied(&views), None);
 
     // By itself it is told as what it is, once all before it is applied.
     let other = tempfile::tempdir().unwrap();
     let (mut machine, views) = Machine::open(FjallStore::open(other.path()).unwrap()).unwrap();
-    let told = attempt(&mut machine);
-    assert!(told.contains("log entry") && told.contains("format 127"), "{told}");
+    let message = attempt(&mut machine);
+    assert!(message.contains("log entry") && message.contains("format 127"), "{message}");
     assert_eq!(applied(&views), Some(2));
 }
 
 #[test]
-fn a_member_that_closes_does_not_wait_for_space() {
-    let progress = Progress::default();
+fn shutdown_ends_the_wait_for_space() {
+    let progress = ApplyProgress::default();
     progress.close();
     let error = attempt(1, full, 0, &progress).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
 }
 
 #[test]
-fn pauses_grow_while_the_disk_is_full_again_and_again() {
-    let mut patience = Patience::NEW;
-    assert_eq!(patience.next(), LOOK);
-    patience.last = Some(Instant::now());
-    assert_eq!(patience.next(), 2 * LOOK);
+fn backoff_grows_while_the_disk_keeps_filling_up() {
+    let mut backoff = ReopenBackoff::NEW;
+    assert_eq!(backoff.next_delay(), SPACE_POLL_INTERVAL);
+    backoff.last_reopen = Some(Instant::now());
+    assert_eq!(backoff.next_delay(), 2 * SPACE_POLL_INTERVAL);
     for _ in 0..10 {
-        patience.next();
+        backoff.next_delay();
     }
-    assert_eq!(patience.next(), LONGEST_PAUSE);
+    assert_eq!(backoff.next_delay(), MAX_BACKOFF);
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 pub(super) struct ElectionSafety(BTreeMap<u64, usize>);
 
 impl ElectionSafety {
-    pub(super) fn see(&mut self, at: usize, term: u64) -> Result<(), String> {
-        match self.0.insert(term, at) {
-            Some(other) if other != at => Err(format!("election safety: m{other} and m{at} both led term {term}")),
+    pub(super) fn observe(&mut self, idx: usize, term: u64) -> Result<(), String> {
+        match self.0.insert(term, idx) {
+            Some(other) if other != idx => Err(format!("election safety: m{other} and m{idx} both led term {term}")),
             _ => Ok(()),
         }
     }

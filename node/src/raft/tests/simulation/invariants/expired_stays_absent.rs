@@ -3,46 +3,46 @@
 //! Between two crashes the time of linearizable reads does not go back either, whichever member leads. A crash may take it back to the last
 //! stamp in the log, which is why a read has the log record an expiry before it reports one.
 
-use super::super::history::{Answer, Asked, History, Seen};
+use super::super::history::{History, OpResult, ReadResult, Request};
 
 struct Read<'h> {
     key: &'h str,
     invoked: u64,
-    answered: u64,
+    completed: u64,
     now_ms: u64,
-    seen: &'h Seen,
+    result: &'h ReadResult,
 }
 
 impl Read<'_> {
     /// Whether this read found a record that was stored already when an earlier read found none.
     fn revives(&self, earlier: &Read<'_>) -> bool {
-        let is_later = self.key == earlier.key && earlier.answered < self.invoked;
-        let found = self.seen.record.as_ref();
-        is_later && earlier.seen.record.is_none() && found.is_some_and(|(_, revision, _)| *revision <= earlier.seen.revision)
+        let is_later = self.key == earlier.key && earlier.completed < self.invoked;
+        let found = self.result.record.as_ref();
+        is_later && earlier.result.record.is_none() && found.is_some_and(|(_, revision, _)| *revision <= earlier.result.revision)
     }
 }
 
 pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
     let mut reads = Vec::new();
     for operation in history.iter() {
-        let Some((answered, Answer::Found(seen))) = &operation.answered else {
+        let Some((completed, OpResult::Found(result))) = &operation.completed else {
             continue;
         };
-        if let Some((value, _, Some(expires))) = &seen.record
-            && *expires <= seen.now_ms
+        if let Some((value, _, Some(expires))) = &result.record
+            && *expires <= result.now_ms
         {
             return Err(format!(
                 "expired stays absent: a read as of {} found {value}, which expired at {expires}",
-                seen.now_ms
+                result.now_ms
             ));
         }
-        if let Asked::Read { key } = &operation.asked {
+        if let Request::Read { key } = &operation.request {
             reads.push(Read {
                 key,
-                seen,
+                result,
                 invoked: operation.invoked,
-                answered: *answered,
-                now_ms: seen.now_ms,
+                completed: *completed,
+                now_ms: result.now_ms,
             });
         }
     }
@@ -50,18 +50,18 @@ pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
         if let Some(later) = reads.iter().find(|later| later.revives(earlier)) {
             return Err(format!(
                 "expired stays absent: {} was absent in millisecond {}, and back in millisecond {}",
-                earlier.key, earlier.answered, later.answered
+                earlier.key, earlier.completed, later.completed
             ));
         }
         let crash = crashes.iter().filter(|crash| **crash >= earlier.invoked).min();
         let until = crash.copied().unwrap_or(u64::MAX);
-        let back = reads
+        let regression = reads
             .iter()
-            .find(|later| earlier.answered < later.invoked && later.answered < until && later.now_ms < earlier.now_ms);
-        if let Some(later) = back {
+            .find(|later| earlier.completed < later.invoked && later.completed < until && later.now_ms < earlier.now_ms);
+        if let Some(later) = regression {
             return Err(format!(
                 "expired stays absent: a read asked in millisecond {} is as of {}, one answered in millisecond {} was as of {}",
-                later.invoked, later.now_ms, earlier.answered, earlier.now_ms
+                later.invoked, later.now_ms, earlier.completed, earlier.now_ms
             ));
         }
     }

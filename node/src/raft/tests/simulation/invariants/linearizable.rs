@@ -1,12 +1,12 @@
 //! Linearizability by revision: every write has a revision of its own, and a read sees a prefix of them. Whatever was answered before
 //! something else was asked has the smaller revision; a read sees at least what was acknowledged before it was asked.
 
-use super::super::history::{Answer, Asked, History};
+use super::super::history::{History, OpResult, Request};
 
 /// What an operation shows of the order.
 struct Point {
     invoked: u64,
-    answered: u64,
+    completed: u64,
     /// A write's own revision, a read's last.
     revision: u64,
     write: bool,
@@ -15,13 +15,13 @@ struct Point {
 pub(super) fn check(history: &History) -> Result<(), String> {
     let mut points: Vec<Point> = history.iter().filter_map(point).collect();
     points.sort_by_key(|point| point.invoked);
-    let mut by_answer: Vec<&Point> = points.iter().collect();
-    by_answer.sort_by_key(|point| point.answered);
-    let mut before = by_answer.into_iter().peekable();
+    let mut by_completion: Vec<&Point> = points.iter().collect();
+    by_completion.sort_by_key(|point| point.completed);
+    let mut before = by_completion.into_iter().peekable();
     let (mut newest, mut newest_write) = (None::<&Point>, 0);
     for point in &points {
         // Messages take at least a millisecond: within one, nothing is known to be before anything else.
-        while let Some(earlier) = before.next_if(|earlier| earlier.answered < point.invoked) {
+        while let Some(earlier) = before.next_if(|earlier| earlier.completed < point.invoked) {
             if earlier.write {
                 newest_write = earlier.revision.max(newest_write);
             }
@@ -38,7 +38,7 @@ pub(super) fn check(history: &History) -> Result<(), String> {
                 point.invoked,
                 point.revision,
                 kind(newest),
-                newest.answered,
+                newest.completed,
                 newest.revision
             ));
         }
@@ -51,15 +51,15 @@ fn kind(point: &Point) -> &'static str {
 }
 
 fn point(operation: &super::super::history::Operation) -> Option<Point> {
-    let (answered, answer) = operation.answered.as_ref()?;
-    let (revision, write) = match (&operation.asked, answer) {
-        (Asked::Read { .. }, Answer::Found(seen)) => (seen.revision, false),
-        (_, Answer::Written(response)) => (response.done()?.revision()?, true),
+    let (completed, result) = operation.completed.as_ref()?;
+    let (revision, write) = match (&operation.request, result) {
+        (Request::Read { .. }, OpResult::Found(read)) => (read.revision, false),
+        (_, OpResult::Written(response)) => (response.single_result()?.revision()?, true),
         _ => return None,
     };
     Some(Point {
         invoked: operation.invoked,
-        answered: *answered,
+        completed: *completed,
         revision,
         write,
     })

@@ -2,28 +2,30 @@
 
 use std::collections::BTreeMap;
 
-use super::super::history::{Answer, Asked, History};
+use super::super::history::{History, OpResult, Request};
 
 pub(super) fn check(history: &History) -> Result<(), String> {
     let mut reads: Vec<_> = history
         .iter()
-        .filter_map(|operation| match (&operation.asked, &operation.answered) {
-            (Asked::LocalRead { .. }, Some((at, Answer::Found(seen)))) => Some((operation.member, operation.invoked, *at, seen)),
+        .filter_map(|operation| match (&operation.request, &operation.completed) {
+            (Request::LocalRead { .. }, Some((tick, OpResult::Found(result)))) => {
+                Some((operation.member, operation.invoked, *tick, result))
+            }
             _ => None,
         })
         .collect();
     reads.sort_by_key(|(_, invoked, ..)| *invoked);
     let mut newest: BTreeMap<usize, (u64, u64)> = BTreeMap::new();
-    for (member, invoked, answered, seen) in reads {
-        let (revision, at) = newest.entry(member).or_default();
-        if seen.revision < *revision && *at < invoked {
+    for (member, invoked, completed, result) in reads {
+        let (revision, tick) = newest.entry(member).or_default();
+        if result.revision < *revision && *tick < invoked {
             return Err(format!(
-                "local reads monotonic: m{member} answered with revision {revision} in millisecond {at} and with {} in millisecond {invoked}",
-                seen.revision
+                "local reads monotonic: m{member} answered with revision {revision} in millisecond {tick} and with {} in millisecond {invoked}",
+                result.revision
             ));
         }
-        if seen.revision >= *revision {
-            (*revision, *at) = (seen.revision, answered);
+        if result.revision >= *revision {
+            (*revision, *tick) = (result.revision, completed);
         }
     }
     Ok(())

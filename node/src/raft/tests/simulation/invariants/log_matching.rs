@@ -8,15 +8,15 @@ use crate::log::Entry;
 pub(super) struct LogMatching(BTreeMap<u64, (usize, Entry)>);
 
 impl LogMatching {
-    pub(super) fn see(&mut self, at: usize, entry: Entry) -> Result<(), String> {
+    pub(super) fn observe(&mut self, idx: usize, entry: Entry) -> Result<(), String> {
         let index = entry.id.index;
-        let (first, known) = self.0.entry(index).or_insert_with(|| (at, entry.clone()));
-        if *known == entry {
+        let (first, expected) = self.0.entry(index).or_insert_with(|| (idx, entry.clone()));
+        if *expected == entry {
             return Ok(());
         }
         Err(format!(
-            "log matching: entry {index} is of term {} on m{first} and of term {} on m{at}, or its bytes differ",
-            known.id.term, entry.id.term
+            "log matching: entry {index} is of term {} on m{first} and of term {} on m{idx}, or its bytes differ",
+            expected.id.term, entry.id.term
         ))
     }
 

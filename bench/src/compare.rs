@@ -1,0 +1,123 @@
+//! Programs beside each other: is this one as fast as the one before?
+//!
+//! In: two or more `kvnode` programs, and what to ask. Out: how each compares with the first. All groups run the whole time and one is
+//! loaded at a time, for less than a second, in turns: a machine whose speed changes from minute to minute changes it for all of them. Each
+//! turn gives one ratio, and the spread of the ratios says what their mean is worth.
+
+use std::{fmt, path::PathBuf};
+
+use anyhow::{Result, ensure};
+
+use super::{
+    cluster::{Cluster, System},
+    launcher::Launcher,
+    workload::{self, RunStats, Workload},
+};
+
+/// A figure of one program over that of the first, as a mean of all turns.
+#[derive(Clone, Copy, Debug)]
+pub struct Ratio {
+    /// The geometric mean.
+    pub mean: f64,
+    /// The standard error of the mean, as a share of it.
+    pub error: f64,
+}
+
+impl Ratio {
+    fn from_pairs(pairs: impl Iterator<Item = (f64, f64)>) -> Ratio {
+        let logarithms: Vec<f64> = pairs
+            .map(|(value, baseline)| (value / baseline).ln())
+            .filter(|ln| ln.is_finite())
+            .collect();
+        let count = logarithms.len().max(1) as f64;
+        let mean = logarithms.iter().sum::<f64>() / count;
+        let variance = logarithms.iter().map(|ln| (ln - mean).powi(2)).sum::<f64>() / (count - 1.0).max(1.0);
+        Ratio {
+            mean: mean.exp(),
+            error: (variance / count).sqrt(),
+        }
+    }
+}
+
+impl fmt::Display for Ratio {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:.3} ± {:.3}", self.mean, self.mean * self.error)
+    }
+}
+
+/// What a program reached, and how that compares with the first program.
+pub struct BinaryComparison {
+    /// The program.
+    pub binary: PathBuf,
+    /// Medians of all turns.
+    pub stats: RunStats,
+    /// Good answers per second.
+    pub rate: Ratio,
+    /// Processor time of all members per request.
+    pub cpu: Ratio,
+    /// The latency that one request in a hundred exceeds.
+    pub p99: Ratio,
+}
+
+/// Compares programs; every one but the first gets its ratios to the first.
+///
+/// # Errors
+/// When a program does not come up, or an answer is no good one.
+pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, rounds: usize) -> Result<Vec<BinaryComparison>> {
+    let mut clusters: Vec<Cluster> = Vec::new();
+    for binary in binaries {
+        let kvnode = Some(binary.clone());
+        let mut cluster = Launcher {
+            kvnode,
+            ..launcher.clone()
+        }
+        .start(System::Kvfleet, 3)?;
+        workload::fill(&mut cluster, workload.keys)?;
+        cluster.wait_idle()?;
+        clusters.push(cluster);
+    }
+    let mut measured = vec![Vec::new(); binaries.len()];
+    for round in 0..rounds {
+        for offset in 0..binaries.len() {
+            // Another one begins each turn: what one leaves behind falls on each in turn.
+            let index = (round + offset) % binaries.len();
+            if let (Some(cluster), Some(stats)) = (clusters.get_mut(index), measured.get_mut(index)) {
+                let result = workload::measure(cluster, workload)?;
+                ensure!(result.errors.is_empty(), "{:?}: {:?}", binaries.get(index), result.errors);
+                stats.push(result);
+            }
+        }
+    }
+    let baseline = measured.first().cloned().unwrap_or_default();
+    let comparisons = binaries.iter().zip(&measured).map(|(binary, stats)| {
+        let ratio = |metric: fn(&RunStats) -> f64| {
+            Ratio::from_pairs(
+                stats
+                    .iter()
+                    .zip(&baseline)
+                    .map(|(value, baseline)| (metric(value), metric(baseline))),
+            )
+        };
+        BinaryComparison {
+            binary: binary.clone(),
+            stats: RunStats::median(stats),
+            rate: ratio(|stats| stats.rate),
+            cpu: ratio(RunStats::members_cpu),
+            p99: ratio(|stats| stats.p99_ms),
+        }
+    });
+    Ok(comparisons.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ratio_is_geometric_mean_with_standard_error() {
+        let doubled = Ratio::from_pairs([(2.0, 1.0), (20.0, 10.0), (6.0, 3.0)].into_iter());
+        assert_eq!(doubled.to_string(), "2.000 ± 0.000");
+        let scattered = Ratio::from_pairs([(2.0, 1.0), (1.0, 2.0)].into_iter());
+        assert!((scattered.mean - 1.0).abs() < 1e-9 && scattered.error > 0.5, "{scattered}");
+    }
+}

@@ -1,0 +1,269 @@
+//! One point of the benchmark: a system, an operation, a number of connections; and the figures of one run.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, bail, ensure};
+use kvfleet_local_cluster::process::{self, ResourceUsage};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    cluster::{Cluster, System},
+    disk,
+    load::{self, Load, LoadMode},
+    request::{Operation, PUSH_BATCH, Template, TenantAuth},
+};
+
+/// How a point is loaded.
+#[derive(Clone, Copy, Debug)]
+pub struct Workload {
+    /// What is asked.
+    pub operation: Operation,
+    /// Connections.
+    pub connections: usize,
+    /// Threads of the load.
+    pub threads: usize,
+    /// Different keys.
+    pub keys: usize,
+    /// Load that is not counted.
+    pub warm_up: Duration,
+    /// Load that is.
+    pub duration: Duration,
+}
+
+/// What one run measured.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RunStats {
+    /// Good answers per second.
+    pub rate: f64,
+    /// Latency of good answers, milliseconds.
+    pub p50_ms: f64,
+    /// Likewise.
+    pub p99_ms: f64,
+    /// Likewise.
+    pub p999_ms: f64,
+    /// Likewise.
+    pub max_ms: f64,
+    /// Answers that were none, by kind.
+    pub errors: BTreeMap<String, u64>,
+    /// Processor seconds of each member per 1,000 requests; the leader's is first.
+    pub member_cpu_per_1000: Vec<f64>,
+    /// Processor seconds of the load per 1,000 requests.
+    pub load_cpu_per_1000: f64,
+    /// Bytes resident in each member at the end; the leader's is first.
+    pub resident: Vec<u64>,
+    /// Bytes that the disk wrote for each byte of key and value that a member stored, until the system was at rest again. None for reads and
+    /// in memory. Whatever else the machine wrote meanwhile is in it.
+    pub written_per_stored: Option<f64>,
+}
+
+/// The middle one; 0 of none.
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or_default()
+}
+
+impl RunStats {
+    /// The median of each figure over several runs; errors are summed.
+    pub fn median(runs: &[RunStats]) -> RunStats {
+        let median_of = |metric: &dyn Fn(&RunStats) -> f64| median(runs.iter().map(metric).collect());
+        let members = runs.first().map_or(0, |run| run.resident.len());
+        let mut errors = BTreeMap::new();
+        for (kind, count) in runs.iter().flat_map(|run| &run.errors) {
+            *errors.entry(kind.clone()).or_default() += count;
+        }
+        RunStats {
+            rate: median_of(&|run| run.rate),
+            p50_ms: median_of(&|run| run.p50_ms),
+            p99_ms: median_of(&|run| run.p99_ms),
+            p999_ms: median_of(&|run| run.p999_ms),
+            max_ms: median_of(&|run| run.max_ms),
+            errors,
+            member_cpu_per_1000: (0..members)
+                .map(|member| median_of(&|run| run.member_cpu_per_1000.get(member).copied().unwrap_or_default()))
+                .collect(),
+            load_cpu_per_1000: median_of(&|run| run.load_cpu_per_1000),
+            resident: (0..members)
+                .map(|member| median_of(&|run| run.resident.get(member).copied().unwrap_or_default() as f64) as u64)
+                .collect(),
+            written_per_stored: runs
+                .iter()
+                .all(|run| run.written_per_stored.is_some())
+                .then(|| median_of(&|run| run.written_per_stored.unwrap_or_default())),
+        }
+    }
+
+    /// Processor seconds of all members per 1,000 requests.
+    pub fn members_cpu(&self) -> f64 {
+        self.member_cpu_per_1000.iter().sum()
+    }
+
+    /// The largest member, bytes.
+    pub fn largest_resident(&self) -> u64 {
+        self.resident.iter().copied().max().unwrap_or_default()
+    }
+
+    /// Answers that were none.
+    pub fn failed(&self) -> u64 {
+        self.errors.values().sum()
+    }
+}
+
+impl fmt::Display for RunStats {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{:.0}/s, p50 {:.2} ms, p99 {:.2}, p99.9 {:.2}, max {:.1}; errors {}",
+            self.rate,
+            self.p50_ms,
+            self.p99_ms,
+            self.p999_ms,
+            self.max_ms,
+            self.failed()
+        )?;
+        if !self.errors.is_empty() {
+            write!(formatter, " {:?}", self.errors)?;
+        }
+        let cpu_times: Vec<String> = self.member_cpu_per_1000.iter().map(|cpu| format!("{:.0}", cpu * 1e3)).collect();
+        let resident: Vec<String> = self.resident.iter().map(|bytes| (bytes >> 20).to_string()).collect();
+        write!(
+            formatter,
+            "; CPU µs per request: members {} (leader first), load {:.0}; resident MiB {}",
+            cpu_times.join(" + "),
+            self.load_cpu_per_1000 * 1e3,
+            resident.join("/")
+        )?;
+        match self.written_per_stored {
+            Some(bytes) => write!(formatter, "; written per byte stored {bytes:.1}"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Writes every key once, and tells how many a second.
+///
+/// # Errors
+/// When any write fails.
+pub fn fill(cluster: &mut Cluster, keys: usize) -> Result<f64> {
+    cluster.refresh_leader()?;
+    let load = Load {
+        address: cluster.address,
+        template: cluster.template(Operation::Puts, keys),
+        connections: 64,
+        threads: 2,
+        mode: LoadMode::EachKey,
+    };
+    let (totals, start, end) = load::run(&load, || Ok(Instant::now()))?;
+    if !totals.errors.is_empty() {
+        bail!("{}: writing {keys} keys: {:?}", cluster.system.name(), totals.errors);
+    }
+    Ok(totals.measured as f64 / (end - start).as_secs_f64())
+}
+
+fn ensure_supported(cluster: &Cluster, operation: Operation) -> Result<()> {
+    let supported = match cluster.system {
+        System::Kvfleet => true,
+        System::Etcd => operation.supported_by_etcd(),
+        System::Bare => !operation.is_write(),
+    };
+    ensure!(supported, "{} has no call like this: {}", cluster.system.name(), operation.title());
+    Ok(())
+}
+
+/// Writes what an operation is measured on, if it is not there. Once for a cluster: lists would grow.
+///
+/// # Errors
+/// When any write fails.
+pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Result<()> {
+    ensure_supported(cluster, operation)?;
+    if cluster.system == System::Bare {
+        return Ok(());
+    }
+    if operation.needs_records() {
+        fill(cluster, keys)?;
+    }
+    if let Some(elements) = operation.list_len() {
+        cluster.refresh_leader()?;
+        let (lists, token) = (operation.record_count(keys), cluster.token.clone());
+        let tenant = TenantAuth {
+            name: "acme",
+            token: &token,
+        };
+        let load = Load {
+            address: cluster.address,
+            template: Template::list_setup(operation, &tenant, lists),
+            connections: lists.min(64),
+            threads: lists.min(2),
+            mode: LoadMode::EachKey,
+        };
+        for _ in 0..elements.div_ceil(PUSH_BATCH) {
+            let (totals, ..) = load::run(&load, || Ok(()))?;
+            ensure!(totals.errors.is_empty(), "making lists: {:?}", totals.errors);
+        }
+    }
+    cluster.wait_idle()?;
+    Ok(())
+}
+
+/// Loads the system and measures.
+///
+/// # Errors
+/// When it cannot be reached, or a member ends.
+pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
+    let operation = workload.operation;
+    ensure_supported(cluster, operation)?;
+    let deletes = operation == Operation::Deletes;
+    if deletes {
+        fill(cluster, workload.keys)?;
+        cluster.wait_idle()?;
+    }
+    cluster.refresh_leader()?;
+    let load = Load {
+        address: cluster.address,
+        template: cluster.template(operation, operation.record_count(workload.keys)),
+        connections: workload.connections,
+        // One connection has nothing to share among threads.
+        threads: workload.threads.min(workload.connections),
+        mode: if deletes {
+            LoadMode::EachKey
+        } else {
+            LoadMode::Timed {
+                warm_up: workload.warm_up,
+                duration: workload.duration,
+            }
+        },
+    };
+    let disk_before = disk::bytes_written(cluster.directory.path())?;
+    let (totals, before, after) = load::run(&load, || Ok((cluster.usage()?, process::own_usage()?, Instant::now())))?;
+    let duration = if deletes { after.2 - before.2 } else { workload.duration };
+    // What it has put off is its work too, and must not fall into the next measurement.
+    cluster.wait_idle()?;
+    let disk_after = disk::bytes_written(cluster.directory.path())?;
+    let requests = totals.measured.max(1) as f64;
+    let mut members: Vec<(ResourceUsage, ResourceUsage)> = before.0.into_iter().zip(after.0).collect();
+    if cluster.leader < members.len() {
+        members.swap(0, cluster.leader);
+    }
+    let stored = operation
+        .stored_bytes()
+        .map(|bytes| (totals.total.max(1) * (bytes * members.len()) as u64) as f64);
+    let written = disk_before.zip(disk_after).map(|(before, after)| (after - before) as f64);
+    Ok(RunStats {
+        rate: totals.measured as f64 / duration.as_secs_f64(),
+        p50_ms: totals.latencies.quantile_ms(0.5),
+        p99_ms: totals.latencies.quantile_ms(0.99),
+        p999_ms: totals.latencies.quantile_ms(0.999),
+        max_ms: totals.latencies.quantile_ms(1.0),
+        errors: totals.errors,
+        member_cpu_per_1000: members
+            .iter()
+            .map(|(before, after)| (after.cpu - before.cpu) * 1e3 / requests)
+            .collect(),
+        load_cpu_per_1000: (after.1.cpu - before.1.cpu) * 1e3 / requests,
+        resident: members.iter().map(|(_, after)| after.resident).collect(),
+        written_per_stored: written.zip(stored).map(|(written, stored)| written / stored),
+    })
+}

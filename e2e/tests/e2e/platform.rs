@@ -1,0 +1,55 @@
+//! A cluster fits its platform: assigned user ids, inherited metadata, required spread.
+
+use anyhow::Result;
+use kvfleet_e2e::{
+    kubectl, manifest,
+    namespace::{Namespace, TIMEOUT},
+    wait,
+};
+
+const CLUSTER: &str = "kvcluster/fit";
+
+/// covers row 136
+#[test]
+fn member_uses_assigned_uid_and_inherits_labels_without_a_restart() -> Result<()> {
+    let namespace = Namespace::new("fit")?;
+    let fields = "  podSecurityContext: {runAsUser: 1000680000, fsGroup: 1000680000}\n  service: {ipFamilyPolicy: PreferDualStack}\n  \
+                  inheritedMetadata: {labels: {team: a, cost: one}}";
+    namespace.apply(&manifest::cluster_with("fit", 1, fields))?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.pod_field("fit-s0-0", ".spec.securityContext.runAsUser")?, "1000680000");
+    assert_eq!(namespace.pod_field("fit-s0-0", ".status.qosClass")?, "Burstable");
+    let kinds = "pods,pvc,secrets,statefulsets,services,configmaps,serviceaccounts,pdb,networkpolicies";
+    let labelled = |selector| namespace.kubectl(&["get", kinds, "-l", selector, "-o", "name"]);
+    let all = labelled("app.kubernetes.io/instance=fit")?;
+    assert_eq!(labelled("team=a,cost=one")?, all);
+
+    let pod = namespace.pod_field("fit-s0-0", ".metadata.uid")?;
+    namespace.patch(CLUSTER, r#"{"spec":{"inheritedMetadata":{"labels":{"team":"b","cost":null}}}}"#)?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(labelled("team=b,!cost")?, all);
+    assert_eq!(namespace.field("statefulset/fit-s0", ".spec.template.metadata.labels.team")?, "b");
+    assert_eq!(namespace.pod_field("fit-s0-0", ".metadata.uid")?, pod);
+
+    // Under an account of the user's: the operator's own goes when no pod needs it.
+    namespace.patch(CLUSTER, r#"{"spec":{"serviceAccountName":"default"}}"#)?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.pod_field("fit-s0-0", ".spec.serviceAccountName")?, "default");
+    assert!(!labelled("team=b")?.contains("serviceaccount/"));
+    Ok(())
+}
+
+/// covers row 135
+#[test]
+fn required_spread_never_puts_two_members_on_a_node() -> Result<()> {
+    let namespace = Namespace::new("spread")?;
+    // The last is a worker where there are any.
+    let node = kubectl::run(&["get", "nodes", "-o", "jsonpath={.items[-1:].metadata.name}"])?;
+    let fields = format!("  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
+    namespace.apply(&manifest::cluster_with("fit", 3, &fields))?;
+    wait::until_true("one member has the node, and status says why the others have none", TIMEOUT, || {
+        let message = namespace.field(CLUSTER, ".status.conditions[?(@.type==\"Degraded\")].message")?;
+        Ok(message.contains("anti-affinity") && namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?.trim() == node)
+    })?;
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Takes away what a fleet of a test process left behind that was killed before it could do so itself.
+
+use std::{fs::DirEntry, path::Path};
+
+use super::{cgroup, tool};
+
+/// Every fleet's names begin so, followed by the process id of the test in hexadecimal and a dash.
+pub(super) const PREFIX: &str = "kvf";
+
+/// Network namespaces, control groups and volumes whose test is gone.
+pub(super) fn remove_orphans(directory: &Path) {
+    for namespace in orphans(Path::new("/run/netns")) {
+        tool::run_or_warn("ip", &["netns", "delete", &namespace.file_name().to_string_lossy()]);
+    }
+    for cgroup in orphans(cgroup::root()) {
+        // This fails while a process of it is still ending; then the next test does it.
+        let _ = std::fs::remove_dir(cgroup.path());
+    }
+    for fleet in orphans(directory) {
+        detach(&fleet.path());
+    }
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = DirEntry> {
+    std::fs::read_dir(directory).into_iter().flatten().flatten()
+}
+
+fn orphans(directory: &Path) -> impl Iterator<Item = DirEntry> {
+    entries(directory).filter(|entry| is_orphan(&entry.file_name().to_string_lossy()))
+}
+
+/// Whether a name is one of ours and its process is gone.
+fn is_orphan(name: &str) -> bool {
+    let id = name.strip_prefix(PREFIX).and_then(|rest| rest.split_once('-')).map(|(id, _)| id);
+    let id = id.and_then(|id| u32::from_str_radix(id, 16).ok());
+    id.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
+}
+
+/// Unmounts what is mounted under a fleet's directory and frees its loop devices. The directory stays: its logs may be wanted.
+fn detach(directory: &Path) {
+    let images = entries(directory).map(|entry| entry.path());
+    for image in images.filter(|path| path.extension().is_some_and(|extension| extension == "img")) {
+        let [mount, file] = [&image.with_extension(""), &image].map(|path| path.display().to_string());
+        let _ = tool::run("fsfreeze", &["--unfreeze", &mount]);
+        let _ = tool::run("umount", &[&mount]);
+        let devices = tool::run("losetup", &["--noheadings", "--output", "NAME", "--associated", &file]);
+        for device in devices.unwrap_or_default().lines() {
+            tool::run_or_warn("losetup", &["--detach", device.trim()]);
+        }
+        let _ = std::fs::remove_file(&image);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_orphan;
+
+    #[test]
+    fn only_resources_of_exited_tests_are_orphans() {
+        assert!(!is_orphan(&format!("kvf{:x}-0m1", std::process::id())));
+        assert!(is_orphan("kvfffffff0-0m1"));
+        for foreign in ["kvf", "cni-12-3", "kvfleet", "kvf-1", "kvfzz-1"] {
+            assert!(!is_orphan(foreign), "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Writes that are more than a put or a deletion: changes of what is there, counters, patches, and many operations at once. In: a tenant that
+//! takes them, and operations. Out: what became of each.
+//!
+//! All operations of a write go into one entry of the log. When nothing of it was done because expired records were in the way, they are
+//! swept and it is proposed again. What was done in part never is: its operations would be done twice, or in another order.
+
+use bytes::Bytes;
+use kvfleet_api::Code;
+use tokio::time::Instant;
+
+use super::{
+    admission::{Admission, Principal},
+    blocking::blocking,
+    failure,
+    read::{CountAs, GetResult, ReadOptions},
+    service::App,
+    sweep::SweepResult,
+    write::MAX_ATTEMPTS,
+};
+use crate::{
+    protocol::problem::Failure,
+    raft,
+    state::{
+        Command, Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Ttl, Update, Write,
+        WritePart,
+    },
+};
+
+/// How often a patch is made anew because the record was changed meanwhile.
+const MAX_PATCH_ATTEMPTS: u32 = 8;
+
+/// The most memory that is asked for to patch a value.
+const MAX_PATCH_MEMORY: u64 = 32 << 20;
+
+/// What became of a write.
+#[derive(Clone, Debug)]
+pub enum WriteOutcome {
+    /// Its operations were taken up, or, where a check did not hold, those that were to be done then.
+    Applied {
+        /// Whether all checks held.
+        succeeded: bool,
+        /// One each.
+        results: Vec<OpOutcome>,
+    },
+    /// Nothing was done, because of this part.
+    Refused {
+        /// Which.
+        part: WritePart,
+        /// Why.
+        refusal: Refusal,
+    },
+}
+
+/// What a patch leaves as it is or changes, beside the value.
+#[derive(Clone, Debug)]
+pub struct PatchOptions {
+    /// As of [`Update`].
+    pub metadata: Vec<(String, String)>,
+    /// As of [`Update`].
+    pub ttl: Ttl,
+    /// Must hold of the record that is patched.
+    pub condition: Condition,
+    /// The client's timestamp.
+    pub timestamp_ms: Option<u64>,
+    /// How long the patch is, bytes.
+    pub patch_bytes: u64,
+    /// By what the patch is known when it is sent again.
+    pub request: Option<RequestId>,
+}
+
+impl App {
+    /// Does all of a write in one entry of the log.
+    ///
+    /// # Errors
+    /// That the tenant takes no writes; that the shard did not answer in time, with the outcome.
+    pub async fn write(&self, admission: &Admission, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+        self.write_as(CountAs::Request, admission, write, deadline).await
+    }
+
+    /// The leader counts a request once, however often it is proposed.
+    async fn write_as(
+        &self,
+        mut count_as: CountAs,
+        admission: &Admission,
+        write: Write,
+        deadline: Instant,
+    ) -> Result<WriteOutcome, Failure> {
+        let tenant = admission.tenant();
+        let charge = |operations: &[Operation]| operations.iter().map(Operation::charge).sum::<u64>();
+        let else_charge = write.otherwise.as_ref().map_or(0, |otherwise| charge(&otherwise.operations));
+        let charge = charge(&write.operations).max(else_charge);
+        if let Some((part, refusal)) = write.find_oversized(&tenant.config.limits) {
+            return Ok(WriteOutcome::Refused { part, refusal });
+        }
+        if tenant.config.limits.evicts() {
+            return Box::pin(self.write_evicting(count_as, tenant, (write, charge), deadline)).await;
+        }
+        // A part of it may be done and another refused: then it is not sent again. So some room is made before, if expired records take it.
+        let quota = self.views.latest().check_quota(tenant, charge);
+        if !write.all_or_nothing && write.operations.len() > 1 && quota.is_err_and(|refusal| refusal.waits_for_sweep()) {
+            self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
+        }
+        for _ in 0..MAX_ATTEMPTS {
+            let outcome = self.propose_write(count_as, write.clone(), deadline).await?;
+            count_as = CountAs::Part;
+            if !outcome.is_refused_for(Refusal::waits_for_sweep) {
+                return Ok(outcome);
+            }
+            match self.sweep_for_quota(tenant, charge, deadline).await? {
+                SweepResult::Progress => {}
+                SweepResult::NoneLeft => return self.propose_write(count_as, write, deadline).await,
+                SweepResult::Inconclusive => break,
+            }
+        }
+        Err(failure::not_applied(failure::sweep_incomplete()))
+    }
+
+    /// Does one operation that depends on what is there.
+    ///
+    /// # Errors
+    /// As [`App::put`].
+    pub async fn write_one(&self, admission: &Admission, operation: Operation, deadline: Instant) -> Result<OpOutcome, Failure> {
+        self.write_once(admission, (operation, None), deadline).await
+    }
+
+    /// The same for a request that may have an id: then it is done once, however often it comes, and gets the same answer each time.
+    ///
+    /// # Errors
+    /// As [`App::put`]; `idempotency-mismatch`.
+    pub async fn write_once(
+        &self,
+        admission: &Admission,
+        (operation, request): (Operation, Option<RequestId>),
+        deadline: Instant,
+    ) -> Result<OpOutcome, Failure> {
+        self.write_one_as(CountAs::Request, admission, (operation, request), deadline).await
+    }
+
+    async fn write_one_as(
+        &self,
+        count_as: CountAs,
+        admission: &Admission,
+        (operation, request): (Operation, Option<RequestId>),
+        deadline: Instant,
+    ) -> Result<OpOutcome, Failure> {
+        let write = Write {
+            request: request.map(Box::new),
+            ..Write::single(admission.tenant().id, operation)
+        };
+        match self.write_as(count_as, admission, write, deadline).await? {
+            WriteOutcome::Applied { mut results, .. } => results.pop().ok_or_else(|| failure::unexpected_response(&Response::None)),
+            WriteOutcome::Refused { refusal, .. } => Ok(Err(refusal)),
+        }
+    }
+
+    /// Changes a JSON value by `patch`, which is given the newest one: once more each time that another write was faster.
+    ///
+    /// # Errors
+    /// Those of [`App::get`] and [`App::put`]; what `patch` refuses; `overloaded` when others are always faster.
+    pub async fn patch(
+        &self,
+        caller: (&Principal, &Admission),
+        key: &str,
+        options: PatchOptions,
+        patch: impl Fn(&str) -> Result<String, Failure>,
+        deadline: Instant,
+    ) -> Result<OpResponse, Failure> {
+        let (tenant, request) = (caller.1.tenant().id, options.request);
+        match (self.patch_latest(caller, key, options, patch, deadline).await, request) {
+            // What does not fit may be what the same request has made of it before. The record was read in this view or an earlier one.
+            (Err(Failure(problem)), Some(request)) if problem.status < 500 => {
+                let view = self.views.latest();
+                let lookup = blocking(&self.pools.points, tenant, deadline, move || view.cached_response(tenant, &request));
+                match lookup.await? {
+                    None => Err(Failure(problem)),
+                    Some(result) => result
+                        .and_then(|result| result.single_result().ok_or(Refusal::RequestIdReused))
+                        .map_err(failure::refusal),
+                }
+            }
+            (outcome, _) => outcome,
+        }
+    }
+
+    async fn patch_latest(
+        &self,
+        (principal, admission): (&Principal, &Admission),
+        key: &str,
+        options: PatchOptions,
+        patch: impl Fn(&str) -> Result<String, Failure>,
+        deadline: Instant,
+    ) -> Result<OpResponse, Failure> {
+        let (tenant, patch_bytes) = (admission.tenant(), options.patch_bytes);
+        let mut count_as = CountAs::Request;
+        for _ in 0..MAX_PATCH_ATTEMPTS {
+            // The old value, the new one, and what the patch takes apart on the way: many small members take much more than their text.
+            let bytes = |record: &Record, _| (16 * (record.value.len() as u64 + patch_bytes)).min(MAX_PATCH_MEMORY);
+            let target = (tenant.name.as_str(), key);
+            let found = self.get(principal, target, ReadOptions::default(), deadline, bytes).await;
+            let GetResult { record, share, .. } = found.map_err(|Failure(problem)| match problem.status {
+                500.. => failure::not_applied(Failure(problem)),
+                _ => Failure(problem),
+            })?;
+            let current = record.as_ref().map_or(0, |record| record.revision);
+            let is_met = match options.condition {
+                Condition::None => true,
+                Condition::Present => current != 0,
+                Condition::Absent => current == 0,
+                Condition::Revision(expected) => expected == current,
+            };
+            if !is_met {
+                return Err(failure::precondition_failed(current));
+            }
+            let record = record.ok_or_else(failure::key_not_found)?;
+            if record.kind != Kind::Json {
+                return Err(failure::refusal(Refusal::KindMismatch { found: record.kind }));
+            }
+            let text = std::str::from_utf8(&record.value).map_err(|_| failure::unexpected_response(&Response::None))?;
+            let value = Bytes::from(patch(text)?);
+            let update = Operation::Update(Update {
+                key: key.to_owned(),
+                value: Some(NewValue {
+                    value,
+                    kinds: vec![Kind::Json],
+                    content_type: None,
+                }),
+                metadata: options.metadata.clone(),
+                ttl: options.ttl,
+                condition: Condition::Revision(current),
+            });
+            let result = self
+                .write_one_as(
+                    count_as,
+                    admission,
+                    (update.with_timestamp(options.timestamp_ms), options.request),
+                    deadline,
+                )
+                .await?;
+            count_as = CountAs::Part;
+            drop(share);
+            match result {
+                Err(Refusal::PreconditionFailed { .. }) => {}
+                result => return result.map_err(failure::refusal),
+            }
+        }
+        let detail =
+            format!("the record was changed by others each of the {MAX_PATCH_ATTEMPTS} times that it was to be patched; try again");
+        Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
+    }
+
+    pub(super) async fn propose_write(&self, count_as: CountAs, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+        let bytes = write.all_operations().map(Operation::charge).sum();
+        let cost = match count_as {
+            CountAs::Request => raft::ForwardCost::request(bytes),
+            CountAs::Part => raft::ForwardCost::part(bytes),
+        };
+        match self.group.propose_with_cost(Command::Write(write), cost, deadline).await? {
+            Response::Written { results } => Ok(WriteOutcome::Applied { succeeded: true, results }),
+            Response::Otherwise { results, .. } => Ok(WriteOutcome::Applied { succeeded: false, results }),
+            Response::NotWritten { part, refusal } => Ok(WriteOutcome::Refused { part, refusal }),
+            Response::Refused(refusal) => Err(failure::refusal(refusal)),
+            other => Err(failure::unexpected_response(&other)),
+        }
+    }
+}
+
+impl WriteOutcome {
+    /// Whether nothing was done, for such a reason among others.
+    pub(super) fn is_refused_for(&self, predicate: impl Fn(&Refusal) -> bool) -> bool {
+        match self {
+            WriteOutcome::Refused { refusal, .. } => predicate(refusal),
+            WriteOutcome::Applied { results, .. } => {
+                let mut refusals = results.iter().map(|result| result.as_ref().err());
+                refusals.clone().all(|refusal| refusal.is_some()) && refusals.any(|refusal| refusal.is_some_and(&predicate))
+            }
+        }
+    }
+}

@@ -1,0 +1,514 @@
+//! Which files there are, what each tenant has in them, and what of it goes. In: what is written, and what is owed. Out: from where on a tenant's
+//! changes are all there; work for who rewrites files ([`CompactionTask`]). Absent: reading and writing.
+//!
+//! A tenant's history goes from its oldest end, in parts: what one file has of it. It goes when the rest is as much as the tenant is owed, when
+//! it is too old, or when all histories together are above their bound: then who has most loses first, so a busy tenant costs a quiet one nothing.
+//! From then on no reader gets the part. Its bytes go when the file is rewritten: when half of it has gone, when all files are above the bound, or
+//! at once when a tenant was deleted.
+//!
+//! Files without a living change stay, as a header and a mark, until they are too old: a reader whose tenant has written nothing can begin in them.
+
+use std::{
+    collections::{BinaryHeap, HashMap, HashSet, VecDeque},
+    sync::Arc,
+};
+
+use super::{
+    footer::{Extent, Footer, Position},
+    page::Compacted,
+    segment::Segment,
+};
+use crate::state::TenantId;
+
+/// Files that may be open. Above that, neighbours are made one.
+const MAX_SEGMENTS: usize = 64;
+/// Neighbours are made one only if they span no more than this part of the retention: a file is too old when its last change is.
+const MERGE_SPAN_DIVISOR: u64 = 8;
+/// This part of the bound is for what has gone and is in files still. Without it, each file in which a little goes would be rewritten at once.
+const SLACK_DIVISOR: u64 = 8;
+
+#[derive(Default)]
+struct TenantHistory {
+    bytes: u64,
+    /// Oldest first.
+    extents: VecDeque<Extent>,
+    /// The last change that has gone.
+    dropped_through: Position,
+}
+
+struct Entry {
+    segment: Arc<Segment>,
+    /// The last revision in it, and its time.
+    through: Position,
+    /// Bytes of changes that are there for readers.
+    live: u64,
+    /// Bytes of changes that have gone, and are in the file still.
+    dead: u64,
+    gaps: HashMap<TenantId, Position>,
+    /// Deleted tenants whose changes are in the file.
+    deleted: HashSet<TenantId>,
+    /// Whether its contents are in it.
+    has_footer: bool,
+}
+
+impl Entry {
+    fn new(segment: Arc<Segment>) -> Self {
+        Entry {
+            through: segment.first.position(),
+            segment,
+            live: 0,
+            dead: 0,
+            gaps: HashMap::new(),
+            deleted: HashSet::new(),
+            has_footer: false,
+        }
+    }
+
+    fn is_half_dead(&self) -> bool {
+        self.dead > 0 && self.dead * 2 >= self.segment.end()
+    }
+
+    /// Its bytes once it is rewritten.
+    fn compacted_len(&self) -> u64 {
+        self.segment.end().saturating_sub(self.dead)
+    }
+}
+
+/// Adds gaps. Of a tenant's, the later one counts.
+fn merge_gaps(gaps: &mut HashMap<TenantId, Position>, more: impl IntoIterator<Item = (TenantId, Position)>) {
+    for (tenant, gap) in more {
+        let current = gaps.entry(tenant).or_default();
+        *current = gap.max(*current);
+    }
+}
+
+/// All files, oldest first, and all tenants that have something in them.
+#[derive(Default)]
+pub(super) struct SegmentIndex {
+    entries: VecDeque<Entry>,
+    tenants: HashMap<TenantId, TenantHistory>,
+    /// The revision up to which all changes are known here, kept or not.
+    end: u64,
+}
+
+/// What is to be done to files.
+pub(super) enum CompactionTask {
+    /// Write this behind the frames of a finished file.
+    WriteFooter(Arc<Segment>, Footer),
+    /// Write what is left of these neighbours into one file.
+    Rewrite(Rewrite),
+}
+
+/// What is left of some neighbours.
+pub(super) struct Rewrite {
+    /// Oldest first.
+    pub(super) old: Vec<Arc<Segment>>,
+    pub(super) through: Position,
+    /// Bytes of changes that stay.
+    pub(super) live: u64,
+    /// Of these tenants, the changes up to here go …
+    pub(super) gaps: HashMap<TenantId, Position>,
+    /// … and of these all.
+    pub(super) deleted: HashSet<TenantId>,
+}
+
+impl SegmentIndex {
+    pub(super) fn add(&mut self, segment: Arc<Segment>) {
+        self.entries.push_back(Entry::new(segment));
+    }
+
+    /// A file that was there, with what it has.
+    pub(super) fn restore(&mut self, segment: Arc<Segment>, footer: Footer, has_footer: bool) {
+        let mut entry = Entry::new(segment);
+        entry.through = footer.through;
+        entry.has_footer = has_footer;
+        for (tenant, extent) in footer.extents {
+            entry.live += extent.bytes;
+            let history = self.tenants.entry(tenant).or_default();
+            history.bytes += extent.bytes;
+            history.extents.push_back(extent);
+        }
+        entry.gaps.extend(footer.gaps.iter().copied());
+        self.entries.push_back(entry);
+        for (tenant, gap) in footer.gaps {
+            self.apply_gap(tenant, gap);
+        }
+    }
+
+    /// A file says that a tenant's changes up to here have gone. Older files may have some still, if they were not rewritten: no reader gets them.
+    fn apply_gap(&mut self, tenant: TenantId, gap: Position) {
+        let history = self.tenants.entry(tenant).or_default();
+        history.dropped_through = history.dropped_through.max(gap);
+        let mut dropped = Vec::new();
+        while history.extents.front().is_some_and(|extent| extent.last.revision <= gap.revision) {
+            dropped.extend(history.pop_oldest(tenant));
+        }
+        for (tenant, extent) in dropped {
+            self.mark_dead(tenant, extent);
+        }
+    }
+
+    /// The file that is written to.
+    pub(super) fn active(&self) -> Option<&Arc<Segment>> {
+        self.entries.back().map(|entry| &entry.segment)
+    }
+
+    /// The store has reached this.
+    pub(super) fn advance(&mut self, position: Position) {
+        self.end = position.revision;
+        if let Some(last) = self.entries.back_mut() {
+            last.through = position;
+        }
+    }
+
+    /// So many bytes of a tenant's changes are in the last file, up to this one.
+    pub(super) fn record_write(&mut self, tenant: TenantId, bytes: u64, last: Position) {
+        let Some(entry) = self.entries.back_mut() else { return };
+        entry.live += bytes;
+        let segment_start = entry.segment.first.revision;
+        let history = self.tenants.entry(tenant).or_default();
+        history.bytes += bytes;
+        match history.extents.back_mut() {
+            Some(extent) if extent.segment_start == segment_start => {
+                extent.bytes += bytes;
+                extent.last = last;
+            }
+            _ => history.extents.push_back(Extent {
+                segment_start,
+                bytes,
+                last,
+            }),
+        }
+    }
+
+    /// They are not: the store has not taken them.
+    pub(super) fn undo_write(&mut self, tenant: TenantId, bytes: u64) {
+        let (Some(entry), Some(history)) = (self.entries.back_mut(), self.tenants.get_mut(&tenant)) else {
+            return;
+        };
+        if let Some(extent) = history
+            .extents
+            .back_mut()
+            .filter(|extent| extent.segment_start == entry.segment.first.revision)
+        {
+            extent.bytes = extent.bytes.saturating_sub(bytes);
+            extent.last = extent.last.min(entry.through);
+            history.bytes = history.bytes.saturating_sub(bytes);
+            entry.live = entry.live.saturating_sub(bytes);
+        }
+    }
+
+    /// Bytes of a tenant's changes that readers can have.
+    pub(super) fn used(&self, tenant: TenantId) -> u64 {
+        self.tenants.get(&tenant).map_or(0, |history| history.bytes)
+    }
+
+    /// Lets go of what is more than owed, older than this, or beyond the bound of all. The last file is empty or stays. Answers the files that go.
+    pub(super) fn trim(&mut self, retained: &dyn Fn(TenantId) -> u64, cutoff_ms: u64, max_bytes: u64) -> Vec<Arc<Segment>> {
+        let Some(active) = self.active().map(|active| active.first.revision) else {
+            return Vec::new();
+        };
+        let mut dropped = Vec::new();
+        for (tenant, history) in &mut self.tenants {
+            let retained = retained(*tenant);
+            while let Some(extent) = history.extents.front()
+                && extent.segment_start < active
+                && (extent.last.time_ms < cutoff_ms || history.bytes - extent.bytes >= retained)
+            {
+                dropped.extend(history.pop_oldest(*tenant));
+            }
+        }
+        for (tenant, extent) in dropped {
+            self.mark_dead(tenant, extent);
+        }
+        self.trim_to(max_bytes, active);
+        let old = self.entries.iter().take_while(|entry| entry.through.time_ms < cutoff_ms).count();
+        self.remove_oldest(old.min(self.entries.len().saturating_sub(1)))
+    }
+
+    /// Who has most loses first.
+    fn trim_to(&mut self, max_bytes: u64, active: u64) {
+        let max_bytes = max_bytes - max_bytes / SLACK_DIVISOR;
+        let compacted_len = |entries: &VecDeque<Entry>| entries.iter().map(Entry::compacted_len).sum::<u64>();
+        if compacted_len(&self.entries) <= max_bytes {
+            return;
+        }
+        let mut largest: BinaryHeap<_> = self.tenants.iter().map(|(tenant, history)| (history.bytes, tenant.0)).collect();
+        while compacted_len(&self.entries) > max_bytes
+            && let Some((_, tenant)) = largest.pop()
+        {
+            let tenant = TenantId(tenant);
+            let Some(history) = self.tenants.get_mut(&tenant) else { continue };
+            if history.extents.front().is_none_or(|extent| extent.segment_start >= active) {
+                continue;
+            }
+            let dropped = history.pop_oldest(tenant);
+            largest.push((history.bytes, tenant.0));
+            if let Some((tenant, extent)) = dropped {
+                self.mark_dead(tenant, extent);
+            }
+        }
+    }
+
+    fn entry_of(&mut self, extent: &Extent) -> Option<&mut Entry> {
+        let next = self
+            .entries
+            .partition_point(|entry| entry.segment.first.revision <= extent.segment_start);
+        self.entries.get_mut(next.checked_sub(1)?)
+    }
+
+    /// Notes in its file that a part has gone.
+    fn mark_dead(&mut self, tenant: TenantId, extent: Extent) {
+        if let Some(entry) = self.entry_of(&extent) {
+            entry.live = entry.live.saturating_sub(extent.bytes);
+            entry.dead += extent.bytes;
+            merge_gaps(&mut entry.gaps, [(tenant, extent.last)]);
+        }
+    }
+
+    /// Lets go of all that a deleted tenant has. Answers whether some of it is in the file that is written to.
+    pub(super) fn remove_tenant(&mut self, tenant: TenantId) -> bool {
+        let Some(history) = self.tenants.remove(&tenant) else {
+            return false;
+        };
+        let active = self.active().map(|active| active.first.revision);
+        let is_in_active = history.extents.back().is_some_and(|extent| Some(extent.segment_start) == active);
+        for extent in history.extents {
+            self.mark_dead(tenant, extent);
+        }
+        // Also where it has only a part that has gone: the bytes are there still.
+        for entry in &mut self.entries {
+            if entry.gaps.remove(&tenant).is_some() {
+                entry.deleted.insert(tenant);
+            }
+        }
+        is_in_active
+    }
+
+    /// The tenants that have something here.
+    pub(super) fn tenants(&self) -> Vec<TenantId> {
+        self.tenants.keys().copied().collect()
+    }
+
+    /// Takes the oldest files away, with what tenants have in them.
+    pub(super) fn remove_oldest(&mut self, count: usize) -> Vec<Arc<Segment>> {
+        let dropped: Vec<_> = self
+            .entries
+            .drain(..count.min(self.entries.len()))
+            .map(|entry| entry.segment)
+            .collect();
+        if !dropped.is_empty() {
+            let begin = self.entries.front().map_or(u64::MAX, |entry| entry.segment.first.revision);
+            self.tenants.retain(|_, history| {
+                while history.extents.front().is_some_and(|extent| extent.segment_start < begin) {
+                    let extent = history.extents.pop_front();
+                    history.bytes -= extent.map_or(0, |extent| extent.bytes);
+                }
+                !history.extents.is_empty() || history.dropped_through.revision > begin
+            });
+        }
+        dropped
+    }
+
+    /// All files up to this one; none when it is not there any more.
+    pub(super) fn remove_through(&mut self, segment: &Arc<Segment>) -> Option<Vec<Arc<Segment>>> {
+        let last = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.segment, segment))?;
+        Some(self.remove_oldest(last + 1))
+    }
+
+    pub(super) fn remove_all(&mut self) -> Vec<Arc<Segment>> {
+        self.tenants.clear();
+        self.entries.drain(..).map(|entry| entry.segment).collect()
+    }
+
+    /// How many files there are.
+    pub(super) fn segment_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// The revision after which the files begin.
+    pub(super) fn oldest(&self) -> u64 {
+        self.entries.front().map_or(self.end, |entry| entry.segment.first.revision)
+    }
+
+    /// Bytes of all files.
+    pub(super) fn bytes(&self) -> u64 {
+        self.entries.iter().map(|entry| entry.segment.end()).sum()
+    }
+
+    /// The last change of a tenant that has gone.
+    pub(super) fn dropped_through(&self, tenant: TenantId) -> Position {
+        self.tenants.get(&tenant).map(|history| history.dropped_through).unwrap_or_default()
+    }
+
+    /// What a tenant is told that asks for more than there is.
+    pub(super) fn compacted_error(&self, tenant: TenantId) -> Compacted {
+        Compacted {
+            oldest: self.oldest().max(self.dropped_through(tenant).revision),
+        }
+    }
+
+    /// The files from the last one on that is good for this; none when there are no files and nothing comes after `after` anyway.
+    pub(super) fn segments_from(
+        &self,
+        tenant: TenantId,
+        can_start: impl Fn(&Segment) -> bool,
+        after: Option<u64>,
+    ) -> Result<Vec<Arc<Segment>>, Compacted> {
+        match self.entries.partition_point(|entry| can_start(&entry.segment)).checked_sub(1) {
+            Some(first) => Ok(self.entries.iter().skip(first).map(|entry| Arc::clone(&entry.segment)).collect()),
+            None if self.entries.is_empty() && after.is_some_and(|after| after >= self.end) => Ok(Vec::new()),
+            None => Err(self.compacted_error(tenant)),
+        }
+    }
+}
+
+impl TenantHistory {
+    /// The oldest part goes.
+    fn pop_oldest(&mut self, tenant: TenantId) -> Option<(TenantId, Extent)> {
+        let extent = self.extents.pop_front()?;
+        self.bytes -= extent.bytes;
+        // Never back: what lies between would be missing, and no reader told.
+        self.dropped_through = self.dropped_through.max(extent.last);
+        Some((tenant, extent))
+    }
+}
+
+/// Work on files that are finished.
+impl SegmentIndex {
+    /// What is to be done next, if anything. `full` is the size of a file, `most` the bound of all, `retention_ms` how long changes are kept.
+    pub(super) fn next_task(&self, segment_bytes: u64, max_bytes: u64, retention_ms: u64) -> Option<CompactionTask> {
+        let sealed = self.entries.len().saturating_sub(1);
+        let find = |is_due: fn(&Entry) -> bool| self.entries.iter().take(sealed).position(is_due);
+        if let Some(index) = find(|entry| !entry.deleted.is_empty()).or_else(|| find(Entry::is_half_dead)) {
+            return Some(CompactionTask::Rewrite(self.plan_rewrite(index, 1)));
+        }
+        if let Some(entry) = find(|entry| !entry.has_footer).and_then(|index| self.entries.get(index)) {
+            return Some(CompactionTask::WriteFooter(Arc::clone(&entry.segment), self.build_footer(entry)));
+        }
+        // After the descriptions: contents that are written before a part goes tell the next start of its bytes.
+        if let Some(index) = self.largest_dead(sealed, max_bytes) {
+            return Some(CompactionTask::Rewrite(self.plan_rewrite(index, 1)));
+        }
+        let index =
+            (self.entries.len() > MAX_SEGMENTS).then(|| self.cheapest_pair(sealed, segment_bytes, retention_ms / MERGE_SPAN_DIVISOR))?;
+        Some(CompactionTask::Rewrite(self.plan_rewrite(index?, 2)))
+    }
+
+    /// Where most has gone, while all are above their bound.
+    fn largest_dead(&self, sealed: usize, max_bytes: u64) -> Option<usize> {
+        let entries = self.entries.iter().take(sealed).enumerate();
+        let (index, entry) = entries.max_by_key(|(_, entry)| entry.dead)?;
+        (entry.dead > 0 && self.bytes() > max_bytes).then_some(index)
+    }
+
+    /// The two that cost least to be made one.
+    fn cheapest_pair(&self, sealed: usize, segment_bytes: u64, span_ms: u64) -> Option<usize> {
+        let pairs = self
+            .entries
+            .iter()
+            .take(sealed)
+            .zip(self.entries.iter().take(sealed).skip(1))
+            .enumerate();
+        let cost = |(index, (left, right)): (usize, (&Entry, &Entry))| {
+            let live = left.live + right.live;
+            let is_large = live > segment_bytes || right.through.time_ms.saturating_sub(left.segment.first.time_ms) > span_ms;
+            (is_large, live, index)
+        };
+        pairs.map(cost).min().map(|(_, _, index)| index)
+    }
+
+    fn plan_rewrite(&self, index: usize, count: usize) -> Rewrite {
+        let mut rewrite = Rewrite {
+            old: Vec::new(),
+            through: Position::default(),
+            live: 0,
+            gaps: HashMap::new(),
+            deleted: HashSet::new(),
+        };
+        for entry in self.entries.iter().skip(index).take(count) {
+            rewrite.old.push(Arc::clone(&entry.segment));
+            rewrite.through = entry.through;
+            rewrite.live += entry.live;
+            merge_gaps(&mut rewrite.gaps, entry.gaps.iter().map(|(tenant, gap)| (*tenant, *gap)));
+            rewrite.deleted.extend(&entry.deleted);
+        }
+        rewrite
+    }
+
+    fn build_footer(&self, entry: &Entry) -> Footer {
+        let first = entry.segment.first.revision;
+        let extent_of = |history: &TenantHistory| history.extents.iter().find(|extent| extent.segment_start == first).copied();
+        let extents = self
+            .tenants
+            .iter()
+            .filter_map(|(tenant, history)| Some((*tenant, extent_of(history)?)));
+        Footer {
+            through: entry.through,
+            extents: extents.collect(),
+            gaps: entry.gaps.iter().map(|(tenant, gap)| (*tenant, *gap)).collect(),
+        }
+    }
+
+    /// The contents are written.
+    pub(super) fn set_has_footer(&mut self, segment: &Arc<Segment>) {
+        if let Some(entry) = self.entries.iter_mut().find(|entry| Arc::ptr_eq(&entry.segment, segment)) {
+            entry.has_footer = true;
+        }
+    }
+
+    /// Where the files stand that were rewritten; none when some have gone since.
+    pub(super) fn index_of(&self, rewrite: &Rewrite) -> Option<usize> {
+        let first = rewrite.old.first()?;
+        let index = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.segment, first))?;
+        // They go from the oldest on, so those behind the first are there too.
+        (index + rewrite.old.len() < self.entries.len()).then_some(index)
+    }
+
+    /// Puts the new file in the place of the old ones.
+    pub(super) fn replace(&mut self, index: usize, rewrite: &Rewrite, new: Arc<Segment>) {
+        let first = new.first.revision;
+        let mut entry = Entry::new(new);
+        (entry.through, entry.has_footer) = (rewrite.through, true);
+        for old in self.entries.drain(index..index + rewrite.old.len()) {
+            entry.live += old.live;
+            merge_gaps(&mut entry.gaps, old.gaps);
+            // Those that were deleted meanwhile.
+            entry.deleted.extend(old.deleted.difference(&rewrite.deleted));
+        }
+        // What has gone meanwhile.
+        entry.dead = rewrite.live.saturating_sub(entry.live);
+        let through = entry.through.revision;
+        self.entries.insert(index, entry);
+        if rewrite.old.len() > 1 {
+            for history in self.tenants.values_mut() {
+                history.merge_extents(first, through);
+            }
+        }
+    }
+}
+
+impl TenantHistory {
+    /// Makes one part of those that are in one file now.
+    fn merge_extents(&mut self, segment_start: u64, through: u64) {
+        let begin = self.extents.partition_point(|extent| extent.segment_start < segment_start);
+        let end = self.extents.partition_point(|extent| extent.segment_start < through);
+        let Some(last) = end
+            .checked_sub(1)
+            .filter(|last| *last >= begin)
+            .and_then(|last| self.extents.get(last))
+            .copied()
+        else {
+            return;
+        };
+        let bytes = self.extents.drain(begin..end).map(|extent| extent.bytes).sum();
+        self.extents.insert(
+            begin,
+            Extent {
+                segment_start,
+                bytes,
+                last: last.last,
+            },
+        );
+    }
+}

@@ -1,0 +1,21 @@
+//! A request that no handler of this member has answered. In: the call, and why not. Out: the answer of the tenant's shard, or to a member's
+//! greeting; else the failure. A request for a tenant of this shard that succeeds never comes here.
+
+use axum::response::Response;
+use kvfleet_api::path;
+
+use super::request::context::RequestContext;
+use crate::{http::relay::ResponseKind, protocol::problem::Failure};
+
+pub(super) async fn handle(ctx: &mut RequestContext, route: &str, failure: Failure) -> Result<Response, Failure> {
+    let Some(claims) = ctx.forward_claims.take() else {
+        return ctx.port.relay.handle_probe(&ctx.head, || ctx.port.app.is_ready()).ok_or(failure);
+    };
+    let kind = if route == path::CHANGES {
+        ResponseKind::Feed
+    } else {
+        ResponseKind::Finite
+    };
+    let body = ctx.body.take_raw();
+    ctx.port.relay.forward(&claims, &ctx.head, body, kind).await
+}

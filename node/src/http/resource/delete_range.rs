@@ -1,0 +1,125 @@
+//! `DELETE /keys?prefix=`: deletes all records whose keys begin so. 200 when they are removed, 202 when they are absent and their bytes follow;
+//! `GET /deletions/{revision}` says how much is left then.
+
+use axum::{
+    http::{HeaderName, HeaderValue, StatusCode, header},
+    response::Response,
+};
+use kvfleet_api::{
+    Code, header as kv, path,
+    range::{RangeDeleted, RangeLeft},
+};
+use tokio::time::Instant;
+
+use super::scan::{CountSink, check_range};
+use crate::{
+    app::{Action, App, Keys, PageLimits, Principal, ReadOptions, Verb},
+    http::{
+        request::{context::RequestContext, headers, reject},
+        response::{body, page::PAGE_OVERHEAD},
+    },
+    protocol::problem::Failure,
+    state::ScanRange,
+};
+
+pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let (prefix, all) = (query.take("prefix")?.unwrap_or_default(), query.flag("all")?);
+    let (dry_run, ack) = (query.flag("dry_run")?, ctx.ack(&mut query)?);
+    // First, so that a misspelled `prefix` is named, and not taken for none.
+    query.finish()?;
+    check_all(&prefix, all)?;
+    headers::check(ctx.headers(), &[], &[])?;
+    let range = ScanRange {
+        prefix: Some(prefix.clone()),
+        ..ScanRange::default()
+    };
+    check_range(&range)?;
+    let deadline = ctx.deadline()?;
+    ctx.body.expect_empty().await?;
+
+    let action = Action::new(&tenant, Verb::Delete, Keys::Range(&range), 0);
+    let admission = ctx.port.app.admit(&principal, action, deadline).await?;
+    if dry_run {
+        let would_delete = Some(count(&ctx.port.app, (&principal, &tenant), &range, deadline).await?);
+        return body::json(&RangeDeleted {
+            would_delete,
+            ..RangeDeleted::default()
+        });
+    }
+    let result = ctx.port.app.delete_range(&admission, prefix, deadline).await?;
+    ctx.port.app.wait_for_ack(ack, result.revision, deadline).await?;
+
+    let address = |revision| path::of(&path::of(path::DELETION, &tenant), revision);
+    let progress = result.revision.filter(|_| result.records.is_none()).map(address);
+    let mut response = body::json(&RangeDeleted {
+        deleted: result.records,
+        revision: result.revision,
+        progress: progress.clone(),
+        would_delete: None,
+    })?;
+    if let Some(revision) = result.revision {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(kv::REVISION), revision.into());
+    }
+    if let Some(progress) = progress {
+        *response.status_mut() = StatusCode::ACCEPTED;
+        if let Ok(progress) = HeaderValue::from_str(&progress) {
+            response.headers_mut().insert(header::LOCATION, progress);
+        }
+    }
+    Ok(response)
+}
+
+/// What is left of a range delete.
+pub(in crate::http) async fn progress(ctx: &mut RequestContext, tenant: String, revision: &str) -> Result<Response, Failure> {
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let options = ctx.read_options(&mut query)?;
+    query.finish()?;
+    headers::check(ctx.headers(), &[], &[])?;
+    let revision = revision.parse().map_err(|_| {
+        let detail = "a range delete is named by its revision, as in the progress address that was answered";
+        Failure::new(Code::RouteNotFound, detail)
+    })?;
+    let (target, deadline) = ((tenant.as_str(), revision), ctx.deadline()?);
+    let (backlog, info) = ctx.port.app.range_backlog(&principal, target, options, deadline).await?;
+    ctx.record_read(&info);
+    body::json(&RangeLeft {
+        left: backlog.records,
+        more: backlog.more,
+    })
+}
+
+/// What the keys begin with. Everything is deleted only by who says so: a variable that is empty by mistake must not empty a tenant.
+fn check_all(prefix: &str, all: bool) -> Result<(), Failure> {
+    match (prefix, all) {
+        ("", false) => {
+            let detail = "an empty prefix means every record of the tenant: say so with all=true, or give a prefix, or one key=";
+            Err(reject::parameter("all", detail))
+        }
+        ("", true) | (_, false) => Ok(()),
+        (_, true) => Err(reject::parameter("all", "it goes with an empty prefix only")),
+    }
+}
+
+/// How many records there are, read in pages until the deadline: each is a read of its own, as for who scans.
+async fn count(app: &App, (principal, tenant): (&Principal, &str), range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
+    let (mut count, mut rest) = (0, range.clone());
+    let limits = PageLimits {
+        items: usize::MAX,
+        memory: PAGE_OVERHEAD,
+    };
+    loop {
+        let new_page = |_, _| CountSink(0);
+        let page = app.scan(principal, (tenant, rest), limits, ReadOptions::default(), deadline, new_page);
+        let page = page.await?;
+        count += page.page.0;
+        match page.next {
+            Some(position) => rest = range.clone().after(position),
+            None => return Ok(count),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! A change of one record that is asked for in JSON: what `POST /counters/{key}` and `POST /lists/{key}` have in common. In: the request. Out: the
+//! record's key and the body; then what became of the operation. Absent: what the body says.
+
+use axum::{
+    http::{HeaderName, header},
+    response::Response,
+};
+use kvfleet_api::{header as kv, record::Ack, tenant::TenantLimits};
+
+use crate::{
+    app::{Action, Admission, Keys, Verb, check_sizes, refused},
+    http::{
+        request::{
+            body::BufferedBody,
+            condition,
+            context::RequestContext,
+            headers,
+            idempotency::{Payload, RequestIds},
+            key, kind, timestamp,
+        },
+        response::headers::etag,
+    },
+    protocol::{json, problem::Failure},
+    state::{Condition, OpResponse, Operation},
+};
+
+/// A request that was let in, with its body.
+pub(super) struct JsonWrite {
+    pub(super) key: String,
+    pub(super) condition: Condition,
+    pub(super) body: BufferedBody,
+    timestamp_ms: Option<u64>,
+    ack: Ack,
+    ids: RequestIds,
+    admission: Admission,
+}
+
+impl JsonWrite {
+    /// `limit` says how long the body may be, and what a longer one is told.
+    pub(super) async fn read(
+        ctx: &mut RequestContext,
+        tenant: &str,
+        path_key: Option<&str>,
+        limit: impl FnOnce(&TenantLimits) -> (u64, Failure),
+    ) -> Result<Self, Failure> {
+        let principal = ctx.principal()?;
+        let mut query = ctx.query()?;
+        let key = key::parse(path_key, &mut query)?;
+        let timestamp_ms = timestamp::from_query(&mut query)?;
+        let ack = ctx.ack(&mut query)?;
+        query.finish()?;
+        headers::check(ctx.headers(), &[kv::IF_REVISION, kv::IDEMPOTENCY_KEY], &[header::IF_MATCH])?;
+        kind::check_json(ctx.headers())?;
+        let conditions = condition::for_write(ctx.headers())?;
+        let deadline = ctx.deadline()?;
+        let action = Action::new(tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
+        let admission = ctx.port.app.admit(&principal, action, deadline).await?;
+        check_sizes(admission.tenant(), &key, &[])?;
+        let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+        let (max_bytes, too_long) = limit(&admission.tenant().config.limits);
+        let memory = ctx.port.app.memory(&admission);
+        let mut body = ctx.body.read(max_bytes, Some(memory), || too_long).await?;
+        body.value = json::to_utf8(body.value)?;
+        Ok(JsonWrite {
+            ids: ctx.request_ids((&body.value, Payload::JSON), false)?,
+            key,
+            condition,
+            body,
+            timestamp_ms,
+            ack,
+            admission,
+        })
+    }
+
+    /// Has the operation done that the body asks for.
+    pub(super) async fn execute(&self, ctx: &mut RequestContext, operation: Operation) -> Result<OpResponse, Failure> {
+        // The client's upload took its own time; what it waits for now is the answer.
+        let deadline = ctx.deadline()?;
+        let app = &ctx.port.app;
+        let propose = |operation, request| app.write_once(&self.admission, (operation, request), deadline);
+        let result = self
+            .ids
+            .submit(operation.with_timestamp(self.timestamp_ms), propose)
+            .await?
+            .map_err(refused)?;
+        ctx.port.app.wait_for_ack(self.ack, result.revision(), deadline).await?;
+        Ok(result)
+    }
+}
+
+/// Tells the record's revision.
+pub(super) fn set_revision(revision: u64, response: &mut Response) {
+    let headers = response.headers_mut();
+    headers.insert(header::ETAG, etag(revision));
+    headers.insert(HeaderName::from_static(kv::REVISION), revision.into());
+}

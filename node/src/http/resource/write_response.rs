@@ -1,0 +1,99 @@
+//! The answer to a write of one record. In: what the write did. Out: 201 for a new record, 200 with the record as it is now, 204 without. A
+//! request that may be sent again gets the record as it was written, so that it gets the same each time.
+
+use axum::{
+    http::{HeaderName, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use kvfleet_api::header as kv;
+use tokio::time::Instant;
+
+use super::get::read_back;
+use crate::{
+    app::{Action, App, Keys, Principal, Verb, unexpected},
+    http::{
+        request::{context::RequestContext, prefer::PreferReturn},
+        response::{
+            body,
+            headers::{etag, set_written},
+            item,
+        },
+    },
+    protocol::problem::Failure,
+    state::{OpResponse, PutResult},
+};
+
+/// The answer, with the record if the caller prefers that, or if nothing is preferred and it is usual for the call. `place` is its tenant and its key.
+pub(super) async fn build(
+    ctx: &mut RequestContext,
+    principal: &Principal,
+    target: (String, String),
+    (written, default): (&PutResult, PreferReturn),
+    deadline: Instant,
+) -> Response {
+    let item = match PreferReturn::parse(ctx.headers()).unwrap_or(default) {
+        PreferReturn::Minimal => None,
+        // The write stands, whatever became of the record or of this member since.
+        PreferReturn::Representation => Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok(),
+    };
+    with_item(ctx, item, written)
+}
+
+/// The same for a call that takes an `Idempotency-Key`.
+pub(super) async fn build_idempotent(
+    ctx: &mut RequestContext,
+    principal: &Principal,
+    target: (String, String),
+    (result, default): (&OpResponse, PreferReturn),
+    deadline: Instant,
+) -> Result<Response, Failure> {
+    let written = result.written().ok_or_else(|| unexpected("the answer of another operation"))?;
+    if !ctx.headers().contains_key(kv::IDEMPOTENCY_KEY) {
+        return Ok(build(ctx, principal, target, (&written, default), deadline).await);
+    }
+    let app = ctx.port.app.clone();
+    let item = match (PreferReturn::parse(ctx.headers()).unwrap_or(default), result.record()) {
+        (PreferReturn::Minimal, _) => None,
+        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, &target, deadline).await => {
+            let json = item::encode(&target.1, &record, record.updated_at_ms);
+            let mut response = body::with_type("application/json", json.into());
+            set_written(&written, response.headers_mut());
+            Some(response)
+        }
+        (PreferReturn::Representation, Some(_)) => None,
+        // It is too large to be remembered. What others have made of it since is no answer to this request.
+        (PreferReturn::Representation, None) => {
+            let current = Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok();
+            current.filter(|current| current.headers().get(header::ETAG) == Some(&etag(written.revision)))
+        }
+    };
+    Ok(with_item(ctx, item, &written))
+}
+
+/// A token may be good for writing alone.
+async fn may_read(app: &App, principal: &Principal, (tenant, key): &(String, String), deadline: Instant) -> bool {
+    let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
+    app.admit_part(principal, action, deadline).await.is_ok()
+}
+
+fn with_item(ctx: &RequestContext, item: Option<Response>, written: &PutResult) -> Response {
+    let preferred = PreferReturn::parse(ctx.headers());
+    let applied = if item.is_some() {
+        PreferReturn::Representation
+    } else {
+        PreferReturn::Minimal
+    };
+    let mut response = item.unwrap_or_else(|| {
+        let mut response = StatusCode::NO_CONTENT.into_response();
+        set_written(written, response.headers_mut());
+        response
+    });
+    if written.created {
+        *response.status_mut() = StatusCode::CREATED;
+    }
+    if preferred == Some(applied) {
+        let name = HeaderName::from_static("preference-applied");
+        response.headers_mut().insert(name, HeaderValue::from_static(applied.as_str()));
+    }
+    response
+}

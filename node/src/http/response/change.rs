@@ -1,0 +1,130 @@
+//! A change as JSON: `{"type":"put","key":"a","revision":57,"time":"…","item":{…}}`, alone on a line where changes come as a stream. In: changes,
+//! or records as they are. Out: bytes. Absent: which ones.
+
+use std::io::Write;
+
+use super::item::{self, ByteCounter, Detail};
+use crate::{
+    http::time,
+    protocol::{json::OneLine, problem::Failure},
+    state::{Change, ChangeKind, Record},
+};
+
+/// How changes come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum FeedFormat {
+    /// In one JSON document.
+    Json,
+    /// A JSON document on each line (NDJSON).
+    Ndjson,
+    /// Server-sent events, each with its revision for `Last-Event-ID`.
+    Sse,
+}
+
+/// Marks the events that precede the first bookmark of `initial=true`. A client cannot resume from them.
+const INITIAL_FIELD: &[u8] = b",\"initial\":true";
+
+/// The bytes of a change in an answer, at most: server-sent events are the longest form.
+pub(in crate::http) fn max_len(change: &Change) -> u64 {
+    ByteCounter::count(|length| write(length, FeedFormat::Sse, change))
+}
+
+/// Writes the events of a change.
+pub(in crate::http) fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
+    if change.replaces_expired {
+        // The expiry has no revision of its own. A client that resumes from the previous one still gets the put.
+        let revision = Some(change.revision.saturating_sub(1));
+        write_event(out, format, revision, |json| {
+            write_fields(json, ChangeKind::Expire.name(), Some(&change.key), revision, change.time_ms);
+        });
+        if format == FeedFormat::Json {
+            raw(out, b",");
+        }
+    }
+    let revision = Some(change.revision);
+    write_event(out, format, revision, |mut json| {
+        write_fields(json, change.kind.name(), Some(&change.key), revision, change.time_ms);
+        // A header that makes no sense would have ended the member when it was applied.
+        if let Ok(Some(record)) = change.record() {
+            let detail = match record.long_list_len() {
+                Some(count) => Detail::List { count },
+                None if change.unchanged_value().is_some() => Detail::NoValue,
+                None => Detail::Full,
+            };
+            raw(json, b",\"item\":");
+            item::write(&mut json, &change.key, &record, change.time_ms, detail);
+        }
+    });
+}
+
+/// Writes a record as it is now, as the put that it would be. It has no id: a stream that breaks off here begins again.
+pub(in crate::http) fn write_record(out: &mut impl Write, format: FeedFormat, key: &str, record: &Record, now_ms: u64) {
+    write_event(out, format, None, |mut json| {
+        write_fields(json, ChangeKind::Put.name(), Some(key), Some(record.revision), record.updated_at_ms);
+        raw(json, INITIAL_FIELD);
+        raw(json, b",\"item\":");
+        item::write(&mut json, key, record, now_ms, Detail::Full);
+    });
+}
+
+/// The same, as bytes at most.
+pub(in crate::http) fn max_record_len(key: &str, record: &Record, now_ms: u64) -> u64 {
+    ByteCounter::count(|length| write_record(length, FeedFormat::Sse, key, record, now_ms))
+}
+
+/// Says how far the stream has come.
+pub(in crate::http) fn write_bookmark(out: &mut impl Write, format: FeedFormat, revision: u64, now_ms: u64) {
+    write_event(out, format, Some(revision), |json| {
+        write_fields(json, "bookmark", None, Some(revision), now_ms)
+    });
+}
+
+/// Writes the last event of a stream. `resume` is the revision to continue from; none while initial records are missing.
+pub(in crate::http) fn write_end(out: &mut impl Write, format: FeedFormat, resume: Option<u64>, now_ms: u64, Failure(problem): &Failure) {
+    write_event(out, format, resume, |json| {
+        write_fields(json, "end", None, resume, now_ms);
+        if resume.is_none() {
+            raw(json, INITIAL_FIELD);
+        }
+        raw(json, b",\"problem\":");
+        let _ = serde_json::to_writer(json, problem);
+    });
+}
+
+fn write_fields(mut json: &mut dyn Write, kind: &str, key: Option<&str>, revision: Option<u64>, time_ms: u64) {
+    let _ = write!(json, "\"type\":\"{kind}\"");
+    if let Some(key) = key {
+        raw(json, b",\"key\":");
+        item::string(&mut json, key);
+    }
+    if let Some(revision) = revision {
+        let _ = write!(json, ",\"revision\":{revision}");
+    }
+    let _ = write!(json, ",\"time\":\"{}\"", time::format(time_ms));
+}
+
+/// Writes one object with these members in the framing of `form`.
+fn write_event(out: &mut impl Write, format: FeedFormat, id: Option<u64>, fields: impl FnOnce(&mut dyn Write)) {
+    if format == FeedFormat::Sse {
+        if let Some(id) = id {
+            let _ = writeln!(out, "id: {id}");
+        }
+        raw(out, b"data: ");
+    }
+    raw(out, b"{");
+    match format {
+        FeedFormat::Json => fields(out),
+        FeedFormat::Ndjson | FeedFormat::Sse => fields(&mut OneLine(&mut *out)),
+    }
+    let end: &[u8] = match format {
+        FeedFormat::Json => b"}",
+        FeedFormat::Ndjson => b"}\n",
+        FeedFormat::Sse => b"}\n\n",
+    };
+    raw(out, end);
+}
+
+/// Into memory: it does not fail.
+fn raw(out: &mut dyn Write, bytes: &[u8]) {
+    let _ = out.write_all(bytes);
+}

@@ -1,0 +1,278 @@
+//! A record's envelope. In: a record and the moment of the read. Out: JSON, written piece by piece, because a JSON value goes into it as it
+//! was sent: parsing it would change its numbers.
+//!
+//! An envelope may have six times the bytes of its record (a control character is `\u0001` in JSON). So its length can be had before it is
+//! written, by the same code: a page is cut by it, and memory is asked for by it.
+
+use std::io::{self, Write};
+
+use base64::{engine::general_purpose::STANDARD, write::EncoderWriter};
+use bytes::Bytes;
+
+use crate::{
+    http::time,
+    protocol::json::{self, OneLine},
+    state::{Kind, ListResult, Record},
+};
+
+/// Everything of the record.
+pub(in crate::http) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8> {
+    let length = encoded_len(key, record, now_ms, Detail::Full);
+    let mut json = Vec::with_capacity(usize::try_from(length).unwrap_or_default());
+    write(&mut json, key, record, now_ms, Detail::Full);
+    json
+}
+
+/// The envelope of a list that was changed: not its elements, but how many there are, and those that were taken off (JSON strings with
+/// commas between them).
+pub(in crate::http) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8> {
+    let ListResult { header, count, popped, .. } = result;
+    let mut json = Vec::new();
+    let value = Bytes::new();
+    write(&mut json, key, &Record { header, value }, now_ms, Detail::List { count });
+    json.pop();
+    field(&mut json, "values");
+    json.reserve(popped.len() + 3);
+    raw(&mut json, b"[");
+    raw(&mut json, &popped);
+    raw(&mut json, b"]}");
+    json
+}
+
+/// How much of a record an envelope shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum Detail {
+    /// All of it.
+    Full,
+    /// Of a list: everything but its elements.
+    List {
+        /// How many they are.
+        count: u64,
+    },
+    /// Neither value nor metadata.
+    KeyOnly,
+    /// All but the value.
+    NoValue,
+    /// All of it on one line, such that an import restores the value byte for byte.
+    Export,
+}
+
+/// The bytes of an envelope.
+pub(in crate::http) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
+    ByteCounter::count(|length| write(length, key, record, now_ms, detail))
+}
+
+/// Counts what is written.
+pub(super) struct ByteCounter(u64);
+
+impl ByteCounter {
+    /// The number of bytes that `write` produces.
+    pub(super) fn count(write: impl FnOnce(&mut ByteCounter)) -> u64 {
+        let mut length = ByteCounter(0);
+        write(&mut length);
+        length.0
+    }
+}
+
+impl Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Appends an envelope to what is in memory: writing there does not fail.
+pub(in crate::http) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
+    match detail {
+        Detail::Export => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
+        _ => write_envelope(json, key, record, now_ms, detail),
+    }
+}
+
+fn write_envelope(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
+    raw(json, b"{\"key\":");
+    string(json, key);
+    field(json, "kind");
+    string(json, record.kind.as_str());
+    match detail {
+        Detail::Export if must_stay_verbatim(record) && !json::embeds_verbatim(&record.value) => write_base64(json, &record.value),
+        Detail::Full | Detail::Export => write_value(json, record),
+        Detail::List { count } => {
+            field(json, "count");
+            raw(json, count.to_string().as_bytes());
+        }
+        Detail::KeyOnly | Detail::NoValue => {}
+    }
+    if let Some(content_type) = record.content_type.as_deref().filter(|_| detail != Detail::KeyOnly) {
+        field(json, "content_type");
+        string(json, content_type);
+    }
+    for (name, number) in [("revision", record.revision), ("create_revision", record.create_revision)] {
+        field(json, name);
+        raw(json, number.to_string().as_bytes());
+    }
+    for (name, time_ms) in [("created_at", record.created_at_ms), ("updated_at", record.updated_at_ms)] {
+        field(json, name);
+        string(json, &time::format(time_ms));
+    }
+    if let Some(time_ms) = record.timestamp_ms {
+        field(json, "timestamp");
+        string(json, &time::format(time_ms));
+    }
+    field(json, "ttl_seconds");
+    match record.expires_at_ms {
+        // Rounded up: what is still there has time left.
+        Some(time_ms) => raw(json, time_ms.saturating_sub(now_ms).div_ceil(1_000).to_string().as_bytes()),
+        None => raw(json, b"null"),
+    }
+    field(json, "expires_at");
+    match record.expires_at_ms {
+        Some(time_ms) => string(json, &time::format(time_ms)),
+        None => raw(json, b"null"),
+    }
+    if detail != Detail::KeyOnly {
+        field(json, "meta");
+        let mut separator = b"{";
+        for (name, value) in &record.metadata {
+            raw(json, separator);
+            separator = b",";
+            string(json, name);
+            raw(json, b":");
+            string(json, value);
+        }
+        raw(json, if separator == b"{" { b"{}" } else { b"}" });
+    }
+    raw(json, b"}");
+}
+
+/// Whether an import needs the text of the value as it is stored. JSON is stored as sent. A list is normalised, but escapes can triple its
+/// text, and only 64 KiB of that are accepted for every tenant.
+fn must_stay_verbatim(record: &Record) -> bool {
+    record.kind == Kind::Json || (record.kind == Kind::List && record.value.len() > 16 << 10)
+}
+
+fn write_value(json: &mut impl Write, record: &Record) {
+    match (record.kind, std::str::from_utf8(&record.value)) {
+        // One such value would make the whole page unreadable.
+        (Kind::Json, Ok(json_value)) if !json::is_interoperable(json_value) => write_base64(json, &record.value),
+        (Kind::Json | Kind::List, Ok(json_value)) => {
+            field(json, "value");
+            raw(json, json_value.as_bytes());
+        }
+        (Kind::String | Kind::Bytes | Kind::Counter, Ok(value)) => {
+            field(json, "value");
+            string(json, value);
+        }
+        (_, Err(_)) => write_base64(json, &record.value),
+    }
+}
+
+fn write_base64(json: &mut impl Write, value: &[u8]) {
+    field(json, "value_base64");
+    raw(json, b"\"");
+    let mut encoded = EncoderWriter::new(&mut *json, &STANDARD);
+    let _ = encoded.write_all(value);
+    let _ = encoded.finish();
+    drop(encoded);
+    raw(json, b"\"");
+}
+
+fn field(json: &mut impl Write, name: &str) {
+    raw(json, b",");
+    string(json, name);
+    raw(json, b":");
+}
+
+fn raw(json: &mut impl Write, bytes: &[u8]) {
+    let _ = json.write_all(bytes);
+}
+
+/// A JSON string.
+pub(in crate::http) fn string(json: &mut impl Write, text: &str) {
+    let _ = serde_json::to_writer(json, text);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{Header, ValueLocation};
+
+    fn record(kind: Kind, value: &'static [u8]) -> Record {
+        let value = Bytes::from_static(value);
+        let header = Header {
+            value: ValueLocation::new(&value),
+            kind,
+            content_type: None,
+            metadata: vec![("a".into(), "1".into()), ("b".into(), "\"".into())],
+            revision: 42,
+            create_revision: 7,
+            created_at_ms: 1_795_262_400_000,
+            updated_at_ms: 1_795_262_401_000,
+            timestamp_ms: None,
+            expires_at_ms: Some(1_795_262_410_500),
+        };
+        Record { header, value }
+    }
+
+    /// covers row 29
+    #[test]
+    fn envelope_has_all_fields() {
+        let json = encode("k\"", &record(Kind::String, "ü\n".as_bytes()), 1_795_262_400_000);
+        let actual: serde_json::Value = serde_json::from_slice(&json).unwrap();
+        let expected = serde_json::json!({
+            "key": "k\"", "kind": "string", "value": "ü\n", "revision": 42, "create_revision": 7,
+            "created_at": "2026-11-21T12:00:00Z", "updated_at": "2026-11-21T12:00:01Z",
+            "ttl_seconds": 11, "expires_at": "2026-11-21T12:00:10.5Z", "meta": {"a": "1", "b": "\""},
+        });
+        assert_eq!(actual, expected);
+    }
+
+    #[test]
+    fn encoded_len_matches_the_output() {
+        let control = vec![1; 10_000];
+        for (kind, value) in [
+            (Kind::String, "\u{1}\n\"\\ü\u{7f} plain".as_bytes()),
+            (Kind::String, control.as_slice()),
+            (Kind::Json, b" {\"n\": 1.0}"),
+            (Kind::Bytes, b"\xff\x00"),
+            (Kind::Bytes, b""),
+        ] {
+            let mut record = record(kind, b"");
+            record.value = Bytes::copy_from_slice(value);
+            for detail in [Detail::Full, Detail::KeyOnly] {
+                let mut json = Vec::new();
+                write(&mut json, "k\u{1}", &record, 5, detail);
+                assert_eq!(encoded_len("k\u{1}", &record, 5, detail), json.len() as u64, "{kind:?} {detail:?}");
+            }
+            let whole = encode("k", &record, 5);
+            assert_eq!(whole.capacity(), whole.len(), "nothing to spare");
+        }
+        let mut record = record(Kind::String, b"");
+        record.value = control.into();
+        assert!(encoded_len("k", &record, 0, Detail::Full) > 60_000, "six times the value");
+    }
+
+    #[test]
+    fn value_encoding_depends_on_kind() {
+        let raw = b" {\"n\": 1.000000000000000000001} ";
+        let json = String::from_utf8(encode("k", &record(Kind::Json, raw), 0)).unwrap();
+        assert!(json.contains("1.000000000000000000001"), "{json}");
+        let whole = |kind, value| serde_json::from_slice::<serde_json::Value>(&encode("k", &record(kind, value), 0)).unwrap();
+        assert_eq!(whole(Kind::Bytes, b"ab")["value"], "ab");
+        assert_eq!(whole(Kind::Bytes, b"\xff\x00")["value_base64"], "/wA=");
+        assert_eq!(whole(Kind::Bytes, b"\xff\x00").get("value"), None);
+        let mut permanent = record(Kind::Bytes, b"");
+        permanent.header.expires_at_ms = None;
+        permanent.header.metadata.clear();
+        let actual: serde_json::Value = serde_json::from_slice(&encode("k", &permanent, 0)).unwrap();
+        assert_eq!(
+            (&actual["ttl_seconds"], &actual["expires_at"]),
+            (&serde_json::Value::Null, &serde_json::Value::Null)
+        );
+        assert_eq!(actual["meta"], serde_json::json!({}));
+    }
+}

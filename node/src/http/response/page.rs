@@ -1,0 +1,185 @@
+//! A page of records as JSON: `{"items":[…],"revision":57}`. In: records, as they are read. Out: the answer. Absent: which records.
+//!
+//! They are written as they are read, so that only one of them is in memory beside the page.
+
+use std::io::Write;
+
+use axum::response::Response;
+
+use super::{
+    body::{self, ChunkedBuf},
+    item::{self, Detail},
+};
+use crate::{
+    limits::fair_share::Share,
+    state::{Header, PageSink, Record},
+};
+
+/// What a page has beside its records: names, the revision, and a cursor, which is a key of 2,048 bytes as base64.
+pub(in crate::http) const PAGE_OVERHEAD: u64 = 4 << 10;
+
+/// The most JSON of a page that is limited by its [`SizeMeasure::Content`]. The largest such page fits as base64.
+const MAX_JSON_BYTES: u64 = 12 << 20;
+
+const ITEMS_START: &[u8] = b"{\"items\":[";
+const PREFIXES_START: &[u8] = b",\"prefixes\":[";
+
+/// The bytes that count towards a page's limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum SizeMeasure {
+    /// Keys, values and metadata, as far as the page shows them.
+    Content,
+    /// The JSON of the records.
+    Json,
+}
+
+/// How large a page may be, and what it shows.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::http) struct PageOptions {
+    /// The most bytes of records, unless the first one alone has more.
+    pub(in crate::http) max_bytes: u64,
+    pub(in crate::http) measure: SizeMeasure,
+    /// The memory for what stands beside them, at least [`PAGE_OVERHEAD`].
+    pub(in crate::http) overhead: u64,
+    /// How much of each record.
+    pub(in crate::http) detail: Detail,
+}
+
+/// What an answer says of records that are not in it.
+#[derive(Clone, Debug)]
+pub(in crate::http) enum Continuation<'a> {
+    /// There are none.
+    None,
+    /// Where the next page goes on.
+    Cursor(String),
+    /// The keys that were not looked at.
+    Keys(&'a [String]),
+}
+
+/// A page that is being written.
+pub(in crate::http) struct PageWriter {
+    items: ChunkedBuf,
+    /// Only of a scan with a delimiter. They are written apart, because records may come after them.
+    prefixes: Option<ChunkedBuf>,
+    options: PageOptions,
+    content_bytes: u64,
+    now_ms: u64,
+    share: Share,
+}
+
+impl PageWriter {
+    /// An empty one, as of this moment, in this memory.
+    pub(in crate::http) fn new(options: PageOptions, now_ms: u64, share: Share) -> Self {
+        PageWriter {
+            items: ChunkedBuf::default(),
+            prefixes: None,
+            options,
+            content_bytes: 0,
+            now_ms,
+            share,
+        }
+    }
+
+    /// The same with a list of prefixes.
+    pub(in crate::http) fn with_prefixes(mut self) -> Self {
+        self.prefixes = Some(ChunkedBuf::default());
+        self
+    }
+
+    /// The answer.
+    pub(in crate::http) fn into_response(mut self, continuation: &Continuation<'_>, revision: u64) -> Response {
+        if self.items.len() == 0 {
+            raw(&mut self.items, ITEMS_START);
+        }
+        raw(&mut self.items, b"]");
+        if let Some(prefixes) = &mut self.prefixes {
+            if prefixes.len() == 0 {
+                raw(prefixes, PREFIXES_START);
+            }
+            raw(prefixes, b"]");
+        }
+        let end = self.prefixes.as_mut().unwrap_or(&mut self.items);
+        match continuation {
+            Continuation::None => {}
+            Continuation::Cursor(cursor) => {
+                raw(end, b",\"cursor\":");
+                item::string(end, cursor);
+            }
+            Continuation::Keys(keys) => {
+                raw(end, b",\"left\":");
+                let _ = serde_json::to_writer(&mut *end, keys);
+            }
+        }
+        raw(end, format!(",\"revision\":{revision}}}").as_bytes());
+        body::with_type("application/json", self.items.into_body(self.prefixes, self.share))
+    }
+
+    /// The bytes of records and prefixes.
+    fn used_bytes(&self) -> u64 {
+        let prefixes = self.prefixes.as_ref().map_or(0, ChunkedBuf::len);
+        self.items.len().saturating_sub(ITEMS_START.len() as u64) + prefixes.saturating_sub(PREFIXES_START.len() as u64)
+    }
+
+    /// Reserves memory for one more element, unless it exceeds the page's limit. The first element may exceed it.
+    fn try_reserve(&mut self, json_bytes: u64, content_bytes: u64) -> bool {
+        let before = self.used_bytes();
+        let json = before + json_bytes;
+        let content = self.content_bytes + content_bytes;
+        let is_within_limit = match self.options.measure {
+            SizeMeasure::Content => content <= self.options.max_bytes && json <= MAX_JSON_BYTES,
+            SizeMeasure::Json => json <= self.options.max_bytes,
+        };
+        let fits = (before == 0 || is_within_limit) && self.share.try_grow(json + self.options.overhead);
+        if fits {
+            self.content_bytes = content;
+        }
+        fits
+    }
+}
+
+/// Into memory: it does not fail.
+fn raw(json: &mut ChunkedBuf, bytes: &[u8]) {
+    let _ = json.write_all(bytes);
+}
+
+impl PageSink for PageWriter {
+    fn needs_values(&self) -> bool {
+        self.options.detail == Detail::Full
+    }
+
+    /// No envelope is shorter than its value.
+    fn may_fit(&self, header: &Header) -> bool {
+        self.used_bytes() == 0 || self.options.detail == Detail::KeyOnly || header.value_length() <= self.options.max_bytes
+    }
+
+    fn add(&mut self, key: &str, record: &Record) -> bool {
+        let first = self.items.len() == 0;
+        let length = item::encoded_len(key, record, self.now_ms, self.options.detail);
+        let content = match self.options.detail {
+            Detail::KeyOnly => key.len() as u64,
+            _ => record.charge(key),
+        };
+        if !self.try_reserve(u64::from(!first) + length, content) {
+            return false;
+        }
+        raw(&mut self.items, if first { ITEMS_START } else { b"," });
+        item::write(&mut self.items, key, record, self.now_ms, self.options.detail);
+        true
+    }
+
+    fn add_prefix(&mut self, prefix: &str) -> bool {
+        let mut json = b"{\"prefix\":".to_vec();
+        item::string(&mut json, prefix);
+        json.push(b'}');
+        let first = self.prefixes.as_ref().is_none_or(|prefixes| prefixes.len() == 0);
+        if !self.try_reserve(u64::from(!first) + json.len() as u64, prefix.len() as u64) {
+            return false;
+        }
+        let Some(prefixes) = &mut self.prefixes else {
+            return false;
+        };
+        raw(prefixes, if first { PREFIXES_START } else { b"," });
+        raw(prefixes, &json);
+        true
+    }
+}

@@ -1,0 +1,77 @@
+//! What an answer tells of the tenant's rate: `RateLimit` and `RateLimit-Policy` (draft-ietf-httpapi-ratelimit-headers-10), and after a refusal
+//! `Retry-After`. In: what is left. Out: headers. On the answer to a read only when it is refused: each header costs.
+
+use std::{fmt::Write, time::Duration};
+
+use axum::{
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
+    response::Response,
+};
+
+use crate::{
+    http::request::context::{RequestContext, authenticate},
+    limits::rate::{BucketStatus, RateStatus},
+};
+
+/// Counts the bytes of the request and of its answer (`sent`: before they are compressed), and tells of the rate where that is due.
+pub(in crate::http) fn charge(ctx: &RequestContext, response: &mut Response, sent_bytes: u64) {
+    let status = response.status();
+    let Some(tenant) = ctx.tenant else { return };
+    // Who is not let in costs no tenant anything, and learns nothing of it.
+    if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+        return;
+    }
+    let is_limited = status == StatusCode::TOO_MANY_REQUESTS;
+    // What was refused may have been refused before it was known whether the token is in force.
+    if status.as_u16() >= 400
+        && !is_limited
+        && !authenticate(&ctx.port.auth, ctx.headers()).is_ok_and(|claims| ctx.port.app.is_token_current(claims))
+    {
+        return;
+    }
+    if !is_limited {
+        ctx.port.app.charge_bytes(tenant, ctx.rate_scope(), ctx.body.received(), sent_bytes);
+    }
+    let wrote = status.as_u16() < 400 && !matches!(ctx.head.method, Method::GET | Method::HEAD);
+    if !(is_limited || wrote) {
+        return;
+    }
+    let rate_status = ctx.port.app.rate_status(tenant, ctx.rate_scope());
+    if let Some(rate_status) = &rate_status {
+        set_headers(rate_status, response.headers_mut());
+    }
+    if is_limited {
+        let wait = rate_status.map_or(Duration::ZERO, |rate_status| rate_status.retry_after());
+        response.headers_mut().insert(header::RETRY_AFTER, ceil_seconds(wait).max(1).into());
+    }
+}
+
+fn set_headers(rate_status: &RateStatus, headers: &mut HeaderMap) {
+    let RateStatus { limit, requests, bytes } = rate_status;
+    // As much as may come at once, and how long that takes to come back; a burst that is shorter than a second bounds no second.
+    let quota = limit.burst.max(limit.requests_per_second);
+    let window = quota.div_ceil(limit.requests_per_second.max(1));
+    let mut policy = format!("\"requests\";q={quota};w={window}");
+    let mut remaining = format!("\"requests\";{}", parameters(*requests));
+    if let (Some(rate), Some(bytes)) = (limit.bytes_per_second, bytes) {
+        // Writing to a string cannot fail.
+        let _ = write!(policy, ", \"bytes\";q={rate};w=1;qu=\"content-bytes\"");
+        let _ = write!(remaining, ", \"bytes\";{}", parameters(*bytes));
+    }
+    let mut add = |name, value: String| {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(name, value);
+        }
+    };
+    add(const { HeaderName::from_static("ratelimit-policy") }, policy);
+    add(const { HeaderName::from_static("ratelimit") }, remaining);
+}
+
+fn parameters(BucketStatus { remaining, reset_in }: BucketStatus) -> String {
+    format!("r={remaining};t={}", ceil_seconds(reset_in))
+}
+
+/// Rounded up: who comes then is not early.
+fn ceil_seconds(duration: Duration) -> u64 {
+    duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
+}

@@ -1,0 +1,49 @@
+//! What a member does itself where there is no operator: it forms its group, puts tenants in force, writes their tokens.
+
+use std::path::PathBuf;
+
+use kvfleet_identity::Signer;
+
+use super::error::LifecycleError;
+use crate::{
+    config::Mode,
+    data_dir::DataDir,
+    standalone::{
+        banner, certificates, signing,
+        tenants::{self, TenantSpec},
+    },
+};
+
+/// What the member does beside serving.
+pub(super) struct Provisioning {
+    pub(super) tenants: Vec<TenantSpec>,
+    /// The signing key, and where tokens go (none: shown in the welcome).
+    pub(super) credentials: Option<(Signer, Option<PathBuf>)>,
+}
+
+/// Where certificates and keys are, and what the member does beside serving. Files are read here, so that a bad one stops the start.
+pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf, Provisioning), LifecycleError> {
+    match mode {
+        Mode::Cluster {
+            tls_dir,
+            token_keys,
+            standalone,
+            ..
+        } => {
+            let tenants = standalone.tenants.as_deref().map(tenants::read).transpose()?.unwrap_or_default();
+            let credentials = match &standalone.credentials {
+                Some((path, directory)) => Some((signing::read(path)?, Some(directory.clone()))),
+                None => None,
+            };
+            Ok((tls_dir.clone(), token_keys.clone(), Provisioning { tenants, credentials }))
+        }
+        Mode::SingleNode { .. } => {
+            let certificates = certificates::ensure_in_data_dir(data_dir.path(), data_dir.identity().cluster)?;
+            let provisioning = Provisioning {
+                tenants: vec![TenantSpec::with_defaults(banner::DEMO_TENANT)],
+                credentials: Some((signing::read(&certificates.join("jwt.pem"))?, None)),
+            };
+            Ok((certificates.clone(), certificates.join("jwks.json"), provisioning))
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Damage or a full disk stops the migration with the cause, and leaves the old data as it was.
+
+use std::{fs, process::Command};
+
+use bytes::Bytes;
+
+use super::{MigrationError, TestDir, list_sorted, must_succeed, run_ok};
+use crate::{
+    lifecycle::with_sources,
+    log::{Entry, LogId},
+    migration,
+    storage::{FsSpace, Keyspace},
+};
+
+fn assert_damaged(directory: &TestDir, cause: &str) {
+    let before = (list_sorted(&directory.path("sm")), fs::read(directory.path("sm/CURRENT")).unwrap());
+    let error = directory.migrate().unwrap_err();
+    let message = with_sources(&error);
+    assert!(
+        matches!(error, MigrationError::Damaged { .. }) && message.contains(cause),
+        "{message}"
+    );
+    assert!(!message.contains("other kvnode"), "no other process is involved: {message}");
+    assert_eq!(
+        (list_sorted(&directory.path("sm")), fs::read(directory.path("sm/CURRENT")).unwrap()),
+        before
+    );
+}
+
+fn assert_damaged_and_unchanged(directory: &TestDir, cause: &str) {
+    let before = directory.old_contents();
+    assert_damaged(directory, cause);
+    assert!(directory.old_contents() == before);
+}
+
+#[test]
+fn corrupt_value_does_not_get_a_valid_digest() {
+    let directory = TestDir::release_0_1();
+    directory.edit_rows(Keyspace::Records, |records| {
+        let (key, value) = records.first_key_value().unwrap().into_inner().unwrap();
+        records.insert(key, [value.as_ref(), b"!"].concat()).unwrap();
+    });
+    assert_damaged_and_unchanged(&directory, "the rows have digest");
+}
+
+#[test]
+fn undecodable_row_is_reported() {
+    let directory = TestDir::release_0_1();
+    directory.edit_rows(Keyspace::Usage, |usage| usage.insert([0, 0, 0, 1], [1, 5]).unwrap());
+    assert_damaged_and_unchanged(&directory, "keyspace usage");
+}
+
+#[test]
+fn undecodable_entry_is_reported() {
+    let directory = TestDir::release_0_1();
+    let mut index = 0;
+    directory.edit_log(|wal| {
+        let last = wal.last().unwrap();
+        index = last.index + 1;
+        let (id, payload) = (LogId { index, ..last }, Bytes::from_static(b"\x01\x05\x63"));
+        wal.append(vec![Entry { id, payload }], must_succeed());
+    });
+    assert_damaged_and_unchanged(&directory, &format!("log entry {index} cannot be decoded"));
+}
+
+#[test]
+fn rows_behind_the_purge_point_are_rejected() {
+    let directory = TestDir::release_0_1();
+    directory.edit_log(|wal| wal.purge_through(wal.last().unwrap(), must_succeed()));
+    assert_damaged_and_unchanged(&directory, "the rows end before it");
+}
+
+#[test]
+fn missing_log_is_rejected() {
+    let directory = TestDir::release_0_1();
+    fs::remove_dir_all(directory.path("raft")).unwrap();
+    fs::create_dir(directory.path("raft")).unwrap();
+    assert_damaged_and_unchanged(&directory, "the log is empty");
+}
+
+#[test]
+fn log_identifies_format_1_when_rows_are_unreadable() {
+    for (file, cause) in [
+        ("sm/CURRENT", "no directory of ours"),
+        ("sm/0/version", "cannot open the state store"),
+    ] {
+        let directory = TestDir::release_0_1();
+        fs::write(directory.path(file), "damaged").unwrap();
+        assert_damaged(&directory, cause);
+    }
+}
+
+#[test]
+fn damage_in_format_2_does_not_start_a_migration() {
+    let directory = TestDir::release_0_1();
+    directory.migrate().unwrap();
+    fs::write(directory.path("sm/CURRENT"), "damaged").unwrap();
+    assert_eq!(directory.migrate().unwrap(), []);
+}
+
+#[test]
+fn lack_of_space_is_detected_before_any_write() {
+    let directory = TestDir::release_0_1();
+    let before = directory.old_contents();
+    let (total, free) = (8 << 30, 5 << 20);
+    let error = migration::run(&directory.open(), |_| Ok(FsSpace { total, free }), |_| {}).unwrap_err();
+    let message = with_sources(&error);
+    assert!(matches!(error, MigrationError::DiskFull { .. }), "{message}");
+    assert!(
+        message.contains("enlarge the volume") && message.contains("MiB more than there is"),
+        "{message}"
+    );
+    assert_eq!(list_sorted(&directory.path("sm")), ["0", "CURRENT"]);
+    assert!(directory.old_contents() == before);
+}
+
+#[test]
+fn log_on_another_file_system_is_rejected_before_commit() {
+    let (directory, other) = (TestDir::release_0_1(), tempfile::tempdir_in("/dev/shm").unwrap());
+    run_ok(Command::new("mv").arg(directory.path("raft")).arg(other.path()));
+    std::os::unix::fs::symlink(other.path().join("raft"), directory.path("raft")).unwrap();
+    let error = directory.migrate().unwrap_err();
+    assert!(matches!(error, MigrationError::Failed { .. }), "{error}");
+    assert!(with_sources(&error).contains("different file systems"));
+    assert_eq!(list_sorted(&directory.path("sm")), ["0", "CURRENT"]);
+}

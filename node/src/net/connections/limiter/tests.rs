@@ -1,0 +1,157 @@
+//! A full port, seen by its clients.
+
+use std::future::pending;
+
+use super::*;
+use crate::time_limit;
+
+const CLIENT_A: [u8; 4] = [10, 0, 0, 1];
+const CLIENT_B: [u8; 4] = [10, 0, 0, 2];
+
+/// A connection's task ends when it is let go; `watch` tells.
+struct FakeConnection {
+    activity: Arc<ConnectionActivity>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl FakeConnection {
+    async fn open(limiter: &Arc<ConnectionLimiter>, address: [u8; 4]) -> FakeConnection {
+        let slot = limiter.acquire_slot(address.into()).await;
+        let (id, activity) = (slot.id(), Arc::clone(slot.activity()));
+        let task = tokio::spawn(async move {
+            let _slot = slot;
+            pending().await
+        });
+        limiter.set_task(id, task.abort_handle());
+        FakeConnection { activity, task }
+    }
+
+    async fn is_shed(&self) -> bool {
+        // Aborted tasks go when the runtime comes round to them.
+        for _ in 0..10 {
+            tokio::task::yield_now().await;
+        }
+        self.task.is_finished()
+    }
+
+    fn serve(&self) {
+        assert!(self.activity.begin_request());
+        self.activity.response_ready();
+        self.activity.on_flush();
+    }
+}
+
+async fn advance_second() {
+    tokio::time::advance(Duration::from_secs(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn sheds_by_class_then_by_age() {
+    let limiter = ConnectionLimiter::new("test", 5);
+    let stuck = FakeConnection::open(&limiter, CLIENT_A).await;
+    assert!(stuck.activity.begin_request());
+    stuck.activity.on_write_blocked();
+    advance_second().await;
+    let idle_long = FakeConnection::open(&limiter, CLIENT_A).await;
+    idle_long.serve();
+    advance_second().await;
+    let idle = FakeConnection::open(&limiter, CLIENT_A).await;
+    idle.serve();
+    let busy = FakeConnection::open(&limiter, CLIENT_A).await;
+    assert!(busy.activity.begin_request());
+    let silent = FakeConnection::open(&limiter, CLIENT_A).await;
+    tokio::time::advance(Duration::from_secs(5)).await;
+
+    let mut newcomers = Vec::new();
+    for (name, expected) in [
+        ("silent", &silent),
+        ("stuck", &stuck),
+        ("idle for longest", &idle_long),
+        ("idle", &idle),
+    ] {
+        assert!(!expected.is_shed().await, "{name} went too early");
+        newcomers.push(FakeConnection::open(&limiter, CLIENT_A).await);
+        assert!(expected.is_shed().await, "{name} is to go");
+    }
+    // Four that have just come are left, and the one with a request under way stays whatever happens.
+    newcomers.push(FakeConnection::open(&limiter, CLIENT_A).await);
+    assert!(newcomers.first().unwrap().is_shed().await && !busy.is_shed().await);
+    assert_eq!(limiter.stats().shed, 5);
+    assert_eq!((limiter.stats().open, limiter.stats().limit), (5, 5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn heavy_address_is_shed_first() {
+    let limiter = ConnectionLimiter::new("test", 8);
+    let light = FakeConnection::open(&limiter, CLIENT_B).await;
+    light.serve();
+    advance_second().await;
+    let mut heavy = Vec::new();
+    for _ in 0..7 {
+        let connection = FakeConnection::open(&limiter, CLIENT_A).await;
+        connection.serve();
+        heavy.push(connection);
+    }
+    let newcomer = FakeConnection::open(&limiter, CLIENT_B).await;
+    assert!(!light.is_shed().await && !newcomer.is_shed().await);
+    assert!(heavy.first().unwrap().is_shed().await);
+    newcomer.serve();
+    // Also when the crowd's are all new, and others are idle.
+    for _ in 0..20 {
+        heavy.push(FakeConnection::open(&limiter, CLIENT_A).await);
+    }
+    assert!(!light.is_shed().await && !newcomer.is_shed().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_port_of_busy_connections_waits_for_a_request_to_end() {
+    let limiter = ConnectionLimiter::new("test", 1);
+    let busy = FakeConnection::open(&limiter, CLIENT_A).await;
+    assert!(busy.activity.begin_request());
+    let waiting = tokio::time::timeout(Duration::from_secs(60), limiter.acquire_slot(CLIENT_A.into())).await;
+    assert!(waiting.is_err() && !busy.is_shed().await);
+    busy.activity.response_ready();
+    busy.activity.on_flush();
+    limiter.acquire_slot(CLIENT_A.into()).await;
+    assert!(busy.is_shed().await);
+    assert_eq!(limiter.state().addresses.len(), 0, "nothing is kept of those that have left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_scan_selects_a_batch_of_connections_to_shed() {
+    let limiter = ConnectionLimiter::new("test", 2 * MAX_CANDIDATES);
+    let mut connections = Vec::new();
+    for _ in 0..2 * MAX_CANDIDATES {
+        connections.push(FakeConnection::open(&limiter, CLIENT_A).await);
+    }
+    advance_second().await;
+    for shed in 1..=3 {
+        connections.push(FakeConnection::open(&limiter, CLIENT_A).await);
+        assert_eq!(limiter.state().candidates.len(), MAX_CANDIDATES - shed);
+    }
+}
+
+#[tokio::test]
+async fn a_full_port_sheds_one_connection_for_each_new_one() {
+    let limiter = ConnectionLimiter::new("test", 8_192);
+    let mut connections = Vec::new();
+    for _ in 0..8_192 {
+        connections.push(FakeConnection::open(&limiter, CLIENT_A).await);
+    }
+    let started = std::time::Instant::now();
+    for _ in 0..800 {
+        connections.push(FakeConnection::open(&limiter, CLIENT_A).await);
+    }
+    // One scan for each connection would take seconds.
+    time_limit::check("800 connections to a full port", started.elapsed(), Duration::from_secs(2));
+    assert_eq!(limiter.stats().shed, 800);
+}
+
+#[test]
+fn ipv6_network_counts_as_one_address() {
+    let network_of = |text: &str| network(text.parse().unwrap());
+    assert_eq!(network_of("2001:db8::1"), network_of("2001:db8::ffff:2"));
+    assert_ne!(network_of("2001:db8::1"), network_of("2001:db8:0:1::1"));
+    assert_ne!(network_of("10.0.0.1"), network_of("10.0.0.2"));
+    assert_eq!(network_of("::ffff:10.0.0.1"), network_of("10.0.0.1"));
+}

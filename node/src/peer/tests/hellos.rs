@@ -1,0 +1,171 @@
+//! Hellos.
+
+use futures::{FutureExt, StreamExt};
+use prost::Message as _;
+
+use super::*;
+use crate::peer::{CallError, Lane, hello::Greeter};
+
+async fn wait_for_refusals(member: &Transport, count: u64) {
+    let until = deadline();
+    while member.refused_hellos() < count {
+        assert!(Instant::now() < until, "{count} were not refused");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
+/// A member that only knows older formats, and one that only knows newer ones, on either end of the connection.
+#[tokio::test]
+async fn without_a_common_format_the_connection_is_refused() {
+    let (net, member) = member().await;
+    let mut refused = 0;
+    for (lowest, highest, upgrade) in [(1, 2, "upgrade m22"), (4, 9, "upgrade m11")] {
+        let mut conn = net.dial(&member).await;
+        let hello = conn.greet(lowest, highest).await;
+        assert_eq!((hello.lowest, hello.highest), (3, 3), "it says what it knows all the same");
+        assert!(conn.is_closed().await);
+        refused += 1;
+        wait_for_refusals(&member, refused).await;
+
+        let (peer, mut accepted) = net.listen().await;
+        let fake_peer = tokio::spawn(async move {
+            let mut conn = accepted.recv().await.unwrap();
+            conn.greet(lowest, highest).await;
+            assert!(conn.is_closed().await);
+        });
+        let response = member.call(&peer, Lane::Calls, RpcMethod::Ping, Bytes::new(), deadline()).await;
+        let Err(CallError::Unreachable { reason, .. }) = response else {
+            panic!("{response:?}")
+        };
+        let formats = format!("speaks the wire formats {lowest} to {highest}, and member m11");
+        assert!(reason.contains(&formats) && reason.contains("3 to 3"), "{reason}");
+        assert!(reason.ends_with(upgrade), "{reason}");
+        fake_peer.await.unwrap();
+        refused += 1;
+        wait_for_refusals(&member, refused).await;
+    }
+}
+
+#[tokio::test]
+async fn newest_common_format_is_used_and_levels_are_recorded() {
+    let (net, member) = member().await;
+    assert_eq!(member.levels_of(REMOTE), None);
+    let mut conn = net.dial(&member).await;
+    let hello = conn.greet(1, 9).await;
+    assert_eq!((hello.sender, hello.shard, hello.levels), (LOCAL, 0, levels(2)));
+    conn.send_request(RpcMethod::Ping, 5).await;
+    let (response, _) = conn.read_frame().await;
+    assert_eq!((response.format, response.kind, response.request_id), (3, FrameKind::Response, 5));
+    assert_eq!(member.levels_of(REMOTE), Some(levels(7)));
+    // After its program was exchanged.
+    let mut conn = net.dial(&member).await;
+    let older = Hello {
+        levels: levels(1),
+        ..hello_of(3, 3)
+    };
+    conn.send(&older.encode()).await;
+    conn.send_request(RpcMethod::Ping, 6).await;
+    conn.read_hello().await;
+    conn.read_frame().await;
+    assert_eq!(member.levels_of(REMOTE), Some(levels(1)));
+    assert_eq!(member.refused_hellos(), 0);
+}
+
+#[tokio::test]
+async fn unknown_hello_fields_are_skipped() {
+    let (net, member) = member().await;
+    let mut conn = net.dial(&member).await;
+    let mut message = hello_of(3, 3).encode_to_vec();
+    // Field 1000, a text.
+    message.extend(b"\xc2\x3e\x04more");
+    let length = u16::try_from(message.len()).unwrap().to_be_bytes();
+    conn.send(&[&b"kvhi"[..], &length, &message].concat()).await;
+    conn.read_hello().await;
+    conn.send_request(RpcMethod::Ping, 5).await;
+    assert_eq!(conn.read_frame().await.0.kind, FrameKind::Response);
+}
+
+/// The first frame of a program from before the hello; a hello that is too long; and one that is no message.
+#[tokio::test]
+async fn invalid_hello_is_refused() {
+    let (net, member) = member().await;
+    let inputs: [&[u8]; 3] = [&[0, 0, 0, 68, 2, 1, 0, 0, 0, 0, 0, 0], b"kvhi\xff\xff", b"kvhi\x00\x03\x0a\xff\xff"];
+    for (index, bytes) in inputs.into_iter().enumerate() {
+        let mut conn = net.dial(&member).await;
+        conn.send(bytes).await;
+        conn.read_hello().await;
+        assert!(conn.is_closed().await, "{bytes:?}");
+        wait_for_refusals(&member, index as u64 + 1).await;
+    }
+}
+
+/// Time is made up here: both ends are in this process.
+#[tokio::test(start_paused = true)]
+async fn missing_hello_times_out() {
+    let greeter = Greeter::new(hello_of(3, 3));
+    let (mut near, _far) = tokio::io::duplex(1 << 10);
+    let started = Instant::now();
+    let error = greeter.greet(&mut near).await.unwrap_err();
+    assert_eq!((error, started.elapsed()), (hello::HelloError::TimedOut, hello::HELLO_TIMEOUT));
+    assert_eq!(greeter.refused(), 1);
+}
+
+#[tokio::test]
+async fn silent_client_is_disconnected() {
+    let (net, member) = member().await;
+    let mut conn = net.dial(&member).await;
+    conn.read_hello().await;
+    let started = Instant::now();
+    assert!(conn.is_closed().await);
+    crate::time_limit::check("disconnect of a silent caller", started.elapsed(), 2 * hello::HELLO_TIMEOUT);
+    wait_for_refusals(&member, 1).await;
+}
+
+#[tokio::test]
+async fn hello_from_another_cluster_is_refused() {
+    let (net, member) = member().await;
+    let mut conn = net.dial(&member).await;
+    let foreign = Hello {
+        cluster: Bytes::from_static(&[7; 16]),
+        ..hello_of(3, 3)
+    };
+    conn.send(&foreign.encode()).await;
+    conn.read_hello().await;
+    assert!(conn.is_closed().await);
+    wait_for_refusals(&member, 1).await;
+}
+
+/// A member that cannot be spoken to dials ten times a second.
+#[test]
+fn refusal_is_logged_once_per_member_until_it_changes() {
+    let greeter = Greeter::new(hello_of(3, 3));
+    let is_logged = |hello: Hello| {
+        let format = greeter.negotiate(&hello);
+        greeter.remember(hello, format.err())
+    };
+    assert!(is_logged(hello_of(1, 2)), "told");
+    for _ in 0..100 {
+        assert!(!is_logged(hello_of(1, 2)), "told again");
+    }
+    assert!(is_logged(hello_of(1, 1)), "it says something else");
+    assert!(!is_logged(hello_of(3, 4)), "it is heard");
+    assert!(is_logged(hello_of(1, 1)), "and is refused again");
+    assert_eq!(greeter.refused(), 103);
+    // However many come.
+    for sender in 1..1_000 {
+        is_logged(Hello { sender, ..hello_of(3, 3) });
+    }
+    assert_eq!((greeter.levels_of(1), greeter.levels_of(999)), (None, Some(levels(7))));
+}
+
+#[test]
+fn hello_stream_yields_only_later_hellos_of_its_member() {
+    let greeter = Greeter::new(hello_of(3, 3));
+    let receive = |sender| greeter.remember(Hello { sender, ..hello_of(3, 3) }, None);
+    receive(REMOTE);
+    let mut hellos = greeter.hellos_of(REMOTE).boxed();
+    receive(REMOTE + 1);
+    assert_eq!(hellos.next().now_or_never(), None);
+    receive(REMOTE);
+    assert_eq!(hellos.next().now_or_never(), Some(Some(())));
+}

@@ -1,0 +1,192 @@
+//! Members compare what they hold. In: checkpoints of the other voters. Out: nothing while they agree; a member that most others
+//! contradict stops, because its data is wrong, and says so. Absent: what is in a checkpoint (`state`), and mending (a damaged member is
+//! replaced).
+//!
+//! A checkpoint is the state after one entry, so members that are at different places of the log can be compared. The scrub reads every
+//! row of this member and compares it with what was kept when it was written: a row that has changed on disk is found although no client
+//! asks for it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use crate::{
+    peer::{Lane, RpcMethod},
+    raft::{
+        core::Core,
+        engine::encoding::{CheckpointsResponse, RpcBody},
+    },
+    runtime,
+};
+
+/// How often members compare.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
+/// How long another member may take.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Every row is read soon after a start, when damage is likeliest …
+const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(10);
+/// … and this often.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+
+/// What this member holds, beside what the others do.
+pub(crate) struct DigestChecker {
+    core: Arc<Core>,
+    /// Another member holds other data, and it is not known which is right.
+    mismatch: AtomicBool,
+}
+
+impl DigestChecker {
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        DigestChecker {
+            core,
+            mismatch: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn own_checkpoints(&self) -> CheckpointsResponse {
+        let checkpoints = self.core.views.latest().checkpoints();
+        let checkpoints = checkpoints.iter();
+        CheckpointsResponse::new(checkpoints.map(|checkpoint| (checkpoint.index, checkpoint.revision, checkpoint.digest.as_u128())))
+    }
+
+    pub(crate) async fn compare_checkpoints(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(COMPARE_INTERVAL).await;
+            self.compare_once().await;
+        }
+    }
+
+    pub(crate) async fn compare_once(&self) {
+        let voters = self.core.voters();
+        let others = voters.iter().copied().filter(|id| *id != self.core.settings.id);
+        let requests = others.map(|id| async move { Some((id, self.checkpoints_of(id).await?)) });
+        let responses: Vec<(u64, DigestMap)> = futures::future::join_all(requests).await.into_iter().flatten().collect();
+        let own = digest_map(self.own_checkpoints());
+        match compare(&own, &responses, voters.len()) {
+            Comparison::Agreed => self.mismatch.store(false, Ordering::Relaxed),
+            Comparison::Split { index, member } => {
+                tracing::error!(
+                    index,
+                    member = format_args!("{member:x}"),
+                    "two members hold different data after the same entry, and no majority says which is right; this one reads all its rows"
+                );
+                let mismatch = self.mismatch.swap(true, Ordering::Relaxed);
+                if !mismatch {
+                    self.scrub().await;
+                }
+            }
+            Comparison::Outvoted { index } => self.core.faults.record_damage(format!(
+                "after entry {index} this member's data has another digest than that of most voters: replace this member"
+            )),
+        }
+    }
+
+    async fn checkpoints_of(&self, id: u64) -> Option<DigestMap> {
+        let peer = self.core.address_of(id)?;
+        let (request, deadline) = (bytes::Bytes::new(), Instant::now() + PEER_TIMEOUT);
+        let response = self
+            .core
+            .transport
+            .call(&peer, Lane::Calls, RpcMethod::Checkpoints, request, deadline);
+        CheckpointsResponse::decode(response.await.ok()?).ok().map(digest_map)
+    }
+
+    pub(crate) async fn scrub_periodically(self: Arc<Self>) {
+        let mut delay = FIRST_SCRUB_DELAY;
+        loop {
+            tokio::time::sleep(delay).await;
+            self.scrub().await;
+            delay = SCRUB_INTERVAL;
+        }
+    }
+
+    pub(crate) async fn scrub(&self) {
+        let view = self.core.views.latest();
+        match runtime::blocking(move || view.scrub()).await {
+            Ok(Ok(())) => tracing::debug!("every row is as it was written"),
+            Ok(Err(error)) if error.is_damage() => self.core.faults.record_damage(format!("a scrub of every row: {error}")),
+            // The rows are closed, for now or permanently.
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+}
+
+/// Digests by index.
+type DigestMap = BTreeMap<u64, u128>;
+
+fn digest_map(response: CheckpointsResponse) -> DigestMap {
+    response.digests().collect()
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Comparison {
+    /// No member says otherwise; perhaps none was there to be asked.
+    Agreed,
+    /// Some say otherwise, too few to tell who is right.
+    Split { index: u64, member: u64 },
+    /// More than half of all voters agree with each other, and not with us.
+    Outvoted { index: u64 },
+}
+
+fn compare(own: &DigestMap, others: &[(u64, DigestMap)], voters: usize) -> Comparison {
+    let mut result = Comparison::Agreed;
+    for (index, local) in own.iter().rev() {
+        let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
+        for (member, remote) in others {
+            let Some(remote) = remote.get(index).filter(|remote| *remote != local) else {
+                continue;
+            };
+            let agreeing = votes.entry(*remote).or_default();
+            *agreeing += 1;
+            if *agreeing > voters / 2 {
+                return Comparison::Outvoted { index: *index };
+            }
+            if result == Comparison::Agreed {
+                result = Comparison::Split {
+                    index: *index,
+                    member: *member,
+                };
+            }
+        }
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digests(pairs: &[(u64, u128)]) -> DigestMap {
+        pairs.iter().copied().collect()
+    }
+
+    #[test]
+    fn only_a_majority_outvotes_a_member() {
+        let own = digests(&[(4096, 1), (8192, 2)]);
+        let agrees = (2, digests(&[(8192, 2), (12288, 9)]));
+        let differs = (3, digests(&[(4096, 1), (8192, 7)]));
+        let disjoint = (4, digests(&[(16384, 5)]));
+        assert_eq!(compare(&own, &[], 3), Comparison::Agreed);
+        assert_eq!(compare(&own, &[agrees.clone(), disjoint.clone()], 3), Comparison::Agreed);
+        assert_eq!(
+            compare(&own, &[agrees.clone(), differs.clone()], 3),
+            Comparison::Split { index: 8192, member: 3 }
+        );
+        assert_eq!(
+            compare(&own, &[(2, differs.1.clone()), differs.clone()], 3),
+            Comparison::Outvoted { index: 8192 }
+        );
+        assert_eq!(
+            compare(&own, &[(2, differs.1.clone()), differs], 5),
+            Comparison::Split { index: 8192, member: 2 },
+            "two of five are no majority"
+        );
+    }
+}

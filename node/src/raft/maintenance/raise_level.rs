@@ -1,0 +1,310 @@
+//! Raising the feature level of the group, and what may not be used below it. In: what the members say that their programs know, and whether
+//! something holds the level. Out: `RaiseLevel`, in the log, when every member knows the next level. Absent: what a level means
+//! (`state::level`).
+//!
+//! Every member, learners too, is asked right before the level is raised. What one said earlier does not count: its program may have been
+//! rolled back since, and a member above whose level the group goes cannot go on. So a member that does not answer holds the level.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use futures::future::join_all;
+use kvfleet_api::admin::MemberAddress;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use tokio::{sync::watch, time::Instant};
+
+use crate::{
+    peer::{FeatureLevels, PeerAddress},
+    raft::{
+        core::{Core, leader::Leadership},
+        engine::types::{EntryData, LogId, members},
+        membership::runner::ChangeRunner,
+        read::{linearizable::internal_read, point::ReadPoint},
+    },
+    state::{Command, Level, LevelSupport, Proposal},
+};
+
+/// How often a leader looks whether the level can be raised, as long as it knows a higher one. While no settings have been put, the first
+/// look comes as late: they may bring a hold, and in a new group an operator is about to put them.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often it is seen whether the settings are there.
+const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a member may take to say what it knows.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the entry may take. Meanwhile no member is taken in.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longest wait of a starting member for the level, once it knows a leader. A member that is down may hold the level indefinitely.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Interval at which a starting member checks whether the level is held.
+const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl From<LevelSupport> for FeatureLevels {
+    fn from(LevelSupport { highest, hold }: LevelSupport) -> Self {
+        FeatureLevels {
+            lowest: Level::FIRST.0,
+            highest: highest.0,
+            hold_level: hold,
+        }
+    }
+}
+
+/// What a look has found.
+enum CheckResult {
+    Raised(Level),
+    /// Who or what holds the level, for a person.
+    Held(Vec<String>),
+    /// The membership is being changed, or this member has stopped leading.
+    Retry,
+}
+
+/// A member of the group as it answered, or did not.
+struct MemberLevels {
+    name: String,
+    voter: bool,
+    levels: Option<FeatureLevels>,
+}
+
+impl MemberLevels {
+    /// Why the level may not become `next`, if it is for this member.
+    fn objection(&self, next: Level) -> Option<String> {
+        let MemberLevels { name, voter, levels } = self;
+        match levels {
+            None => Some(format!("{name} does not answer")),
+            Some(FeatureLevels { highest, .. }) if *highest < next.0 => Some(format!("{name} knows up to level {highest}")),
+            Some(FeatureLevels { hold_level: true, .. }) if *voter => Some(format!("{name} was started with --hold-level")),
+            Some(_) => None,
+        }
+    }
+}
+
+/// Raises the level whenever this member leads, as far as that goes.
+pub(crate) struct LevelRaiser {
+    core: Arc<Core>,
+    changes: Arc<ChangeRunner>,
+    /// On the leader: who or what holds the level.
+    pub(crate) held_by: watch::Sender<Vec<String>>,
+    /// Whether an operator may be about to put the first settings.
+    expects_settings: AtomicBool,
+}
+
+impl LevelRaiser {
+    pub(crate) fn new(core: Arc<Core>, changes: Arc<ChangeRunner>) -> Self {
+        LevelRaiser {
+            core,
+            changes,
+            held_by: watch::Sender::default(),
+            expects_settings: AtomicBool::new(true),
+        }
+    }
+
+    pub(crate) fn expect_no_settings(&self) {
+        self.expects_settings.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns when this member has applied the newest level that it knows, when the level is held, or after [`SETTLE_TIMEOUT`].
+    pub(crate) async fn settled(&self) {
+        let (mut applied, mut leadership) = (self.core.views.subscribe(), self.core.leadership.subscribe());
+        let reached = async { while self.level() < self.core.faults.max_level && applied.changed().await.is_ok() {} };
+        let held = async {
+            while !self.is_held().await {
+                tokio::time::sleep(HOLD_POLL_INTERVAL).await;
+            }
+        };
+        let timeout = async {
+            // The sender lives in the core.
+            let _ = leadership.wait_for(|current| current.leader.is_some()).await;
+            tokio::time::sleep(SETTLE_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            () = reached => {}
+            () = held => {}
+            () = timeout => tracing::warn!(level = %self.level(), "the feature level has not risen in time; serving without the newer calls"),
+        }
+    }
+
+    fn level(&self) -> Level {
+        self.core.views.peek().level()
+    }
+
+    /// Whether the settings or a reachable member hold the level. Followers ask too: the leader does not tell them.
+    async fn is_held(&self) -> bool {
+        if self.core.views.peek().settings().hold_level {
+            return true;
+        }
+        let Some((_, members)) = self.settled_members() else { return false };
+        let reports = join_all(members.into_iter().map(|member| self.fetch_levels(member))).await;
+        let next = self.level().next();
+        reports
+            .iter()
+            .any(|reports| reports.levels.is_some() && reports.objection(next).is_some())
+    }
+
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut leadership = self.core.leadership.subscribe();
+        let (mut checked_term, mut raised) = (None, false);
+        loop {
+            if !leadership.borrow_and_update().is_leader {
+                self.set_held_by(Vec::new());
+            }
+            // The sender lives in the core, so this ends only with the task.
+            let Ok(leader_state) = leadership
+                .wait_for(|current| current.is_leader)
+                .await
+                .map(|leader_state| *leader_state)
+            else {
+                return;
+            };
+            if self.core.views.peek().level() >= self.core.faults.max_level {
+                self.set_held_by(Vec::new());
+                let _ = leadership.changed().await;
+                continue;
+            }
+            if checked_term.replace(leader_state.term) == Some(leader_state.term) {
+                // A new group goes through all levels at once: who has waited for one has waited for all.
+                if !raised {
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                }
+            } else {
+                // At the latest after a pause, so whether they are there makes no difference.
+                let _ = tokio::time::timeout(CHECK_INTERVAL, self.wait_for_settings()).await;
+            }
+            let result = self.try_raise(leader_state).await;
+            raised = matches!(result, CheckResult::Raised(_));
+            match result {
+                CheckResult::Raised(level) => tracing::info!(%level, "the feature level is raised: every member knows it"),
+                CheckResult::Held(reasons) => self.set_held_by(reasons),
+                CheckResult::Retry => {}
+            }
+        }
+    }
+
+    async fn wait_for_settings(&self) {
+        while self.expects_settings.load(Ordering::Relaxed) && self.core.views.peek().settings_status().revision == 0 {
+            tokio::time::sleep(SETTINGS_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Told when it changes: a level may be held for weeks.
+    fn set_held_by(&self, reasons: Vec<String>) {
+        self.held_by.send_if_modified(|current| {
+            if *current == reasons {
+                return false;
+            }
+            if !reasons.is_empty() {
+                tracing::info!(by = reasons.join(", "), "the feature level is not raised yet");
+            }
+            *current = reasons;
+            true
+        });
+    }
+
+    async fn try_raise(&self, leader_state: Leadership) -> CheckResult {
+        let _guard = self.changes.level_lock.lock().await;
+        // A hold that was acknowledged before is in force, also on a leader that has not applied it yet.
+        let Ok(ReadPoint { view, .. }) = internal_read(&self.core, Instant::now() + PEER_TIMEOUT).await else {
+            return CheckResult::Retry;
+        };
+        let (next, holds) = (view.level().next(), view.settings().hold_level);
+        drop(view);
+        if holds {
+            return CheckResult::Held(vec!["the settings hold it (holdLevel)".to_owned()]);
+        }
+        let Some((membership, members)) = self.settled_members() else {
+            return CheckResult::Retry;
+        };
+        let reports = join_all(members.into_iter().map(|member| self.fetch_levels(member))).await;
+        let held: Vec<String> = reports.iter().filter_map(|reports| reports.objection(next)).collect();
+        if !held.is_empty() {
+            return CheckResult::Held(held);
+        }
+        // Who was asked must be the group still, and this its leader.
+        let settled = self.settled_members().map(|(membership, _)| membership);
+        if settled != Some(membership)
+            || self.core.leadership.borrow().term != leader_state.term
+            || self.core.views.peek().settings().hold_level
+        {
+            return CheckResult::Retry;
+        }
+        self.write_level(next).await
+    }
+
+    async fn fetch_levels(&self, MemberAddress { id, name, peer, voter }: MemberAddress) -> MemberLevels {
+        let levels = if id == self.core.settings.id {
+            Some(self.core.transport.levels())
+        } else {
+            let peer = PeerAddress { id, address: peer };
+            let response = self.core.transport.peer_info(&peer, Instant::now() + PEER_TIMEOUT).await;
+            response.ok().filter(|identity| identity.id == id).map(|identity| identity.levels)
+        };
+        MemberLevels { name, voter, levels }
+    }
+
+    /// Under this leader or not at all: the command is not handed on to another one, whose members may be others.
+    async fn write_level(&self, level: Level) -> CheckResult {
+        let proposal = Proposal {
+            time_ms: self.core.transport.clock().timestamp(),
+            command: Command::RaiseLevel { level },
+        };
+        let written = tokio::time::timeout(PROPOSE_TIMEOUT, self.core.raft.client_write(EntryData(proposal.encode()))).await;
+        match written {
+            Ok(Ok(_)) => CheckResult::Raised(level),
+            Ok(Err(error)) => {
+                tracing::debug!(%error, "the feature level is left for later");
+                CheckResult::Retry
+            }
+            Err(_) => CheckResult::Retry,
+        }
+    }
+
+    /// The members, and where in the log they were last changed: none while a change is under way.
+    fn settled_members(&self) -> Option<(Option<LogId>, Vec<MemberAddress>)> {
+        let metrics = self.core.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = &metrics.membership_config;
+        let settled = membership.get_joint_config().len() == 1
+            && membership.log_id() == metrics.committed_membership_config.log_id()
+            && self.changes.is_idle();
+        settled.then(|| (*membership.log_id(), members(membership.membership())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(highest: u32, hold_level: bool, voter: bool) -> MemberLevels {
+        MemberLevels {
+            name: "m1".to_owned(),
+            voter,
+            levels: Some(FeatureLevels {
+                lowest: 1,
+                highest,
+                hold_level,
+            }),
+        }
+    }
+
+    #[test]
+    fn old_unreachable_or_holding_members_block_the_raise() {
+        let next = Level(2);
+        assert_eq!(member(2, false, true).objection(next), None);
+        assert_eq!(member(3, false, false).objection(next), None);
+        assert_eq!(member(1, false, false).objection(next).as_deref(), Some("m1 knows up to level 1"));
+        assert_eq!(
+            member(2, true, true).objection(next).as_deref(),
+            Some("m1 was started with --hold-level")
+        );
+        assert_eq!(member(2, true, false).objection(next), None, "a learner has no say");
+        let unreachable = MemberLevels {
+            levels: None,
+            ..member(2, false, true)
+        };
+        assert_eq!(unreachable.objection(next).as_deref(), Some("m1 does not answer"));
+    }
+}

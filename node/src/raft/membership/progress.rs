@@ -1,0 +1,157 @@
+//! What a leader sees of its group, as the rules of membership need it. In: openraft's metrics. Out: members, and how far and how long ago
+//! each was heard. Absent: judging it (`check`).
+
+use std::{collections::BTreeMap, fmt, time::Duration};
+
+use bytes::Bytes;
+use kvfleet_api::admin::MemberAddress;
+use openraft::{Instant as _, async_runtime::watch::WatchReceiver as _};
+use tokio::time::Instant;
+
+use crate::{
+    peer::{Lane, RpcMethod},
+    raft::{core::Core, engine::types::members},
+};
+
+/// A group as its leader sees it.
+#[derive(Clone, Debug)]
+pub(super) struct GroupProgress {
+    /// The leader.
+    pub(super) leader: u64,
+    /// By id; while two configurations hold, a member that votes in one of them is a voter.
+    pub(super) members: Vec<MemberAddress>,
+    /// The last log index of the leader.
+    pub(super) last_log_index: u64,
+    /// The others.
+    pub(super) peers: BTreeMap<u64, PeerProgress>,
+    /// A member that was not heard for this long is not live.
+    pub(super) alive_within: Duration,
+}
+
+/// What the leader knows of another member.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PeerProgress {
+    /// The last log index that it is known to have stored.
+    pub(super) matched: Option<u64>,
+    /// How long ago it answered.
+    pub(super) last_ack: Option<Duration>,
+    /// Bytes of the entries that it lacks, as far as the leader has them.
+    pub(super) bytes: u64,
+    /// It lacks entries that the leader has dropped, so it is sent a snapshot first.
+    pub(super) needs_snapshot: bool,
+}
+
+/// What a member lacks of the leader's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Backlog {
+    pub(super) entries: u64,
+    pub(super) bytes: u64,
+    pub(super) snapshot: bool,
+}
+
+impl fmt::Display for Backlog {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Backlog { entries, bytes, snapshot } = self;
+        if *snapshot {
+            return write!(
+                formatter,
+                "{entries} entries, the first of which the leader has dropped, so it is sent the whole state"
+            );
+        }
+        write!(formatter, "{entries} entries of {} KiB", bytes.div_ceil(1 << 10))
+    }
+}
+
+impl GroupProgress {
+    pub(super) fn member(&self, id: u64) -> Option<&MemberAddress> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = u64> + '_ {
+        self.members.iter().filter(|member| member.voter).map(|member| member.id)
+    }
+
+    pub(super) fn is_voter(&self, id: u64) -> bool {
+        self.voters().any(|voter| voter == id)
+    }
+
+    pub(super) fn is_live(&self, id: u64) -> bool {
+        let last_ack = || self.peers.get(&id).and_then(|peer| peer.last_ack);
+        id == self.leader || last_ack().is_some_and(|age| age <= self.alive_within)
+    }
+
+    /// Entries that the member lacks; all of them while nothing is known.
+    pub(super) fn lag(&self, id: u64) -> u64 {
+        if id == self.leader {
+            return 0;
+        }
+        let matched = self.peers.get(&id).and_then(|peer| peer.matched);
+        // Indexes start at 0, so one that has nothing lacks one more than the last index.
+        matched.map_or(self.last_log_index.saturating_add(1), |matched| {
+            self.last_log_index.saturating_sub(matched)
+        })
+    }
+
+    /// What the member lacks; all that there is while nothing is known of it.
+    pub(super) fn backlog(&self, id: u64) -> Backlog {
+        let peer = self.peers.get(&id).copied().unwrap_or_default();
+        Backlog {
+            entries: self.lag(id),
+            bytes: peer.bytes,
+            snapshot: peer.needs_snapshot,
+        }
+    }
+
+    /// For a message: `name (id)`.
+    pub(super) fn label(&self, id: u64) -> String {
+        match self.member(id) {
+            Some(member) => format!("{} ({id})", member.name),
+            None => id.to_string(),
+        }
+    }
+}
+
+/// As [`group_progress`], with every member asked whether it is there: one that has just gone is still "heard" for a while, and a
+/// change that waits for its disk would stop all writes.
+pub(super) async fn probe_progress(core: &Core) -> Option<GroupProgress> {
+    group_progress(core)?;
+    let deadline = Instant::now() + core.settings.election_timeout;
+    let pings = core.peers().into_iter().map(async |peer| {
+        let ping = core.transport.call(&peer, Lane::Control, RpcMethod::Ping, Bytes::new(), deadline);
+        (peer.id, ping.await.is_ok())
+    });
+    let results = futures::future::join_all(pings).await;
+    let mut group = group_progress(core)?;
+    for (id, _) in results.into_iter().filter(|(_, responded)| !responded) {
+        group.peers.entry(id).or_default().last_ack = None;
+    }
+    Some(group)
+}
+
+/// None while this member does not lead.
+pub(super) fn group_progress(core: &Core) -> Option<GroupProgress> {
+    let metrics = core.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let matched = metrics.replication.as_ref()?;
+    let acked = metrics.heartbeat.as_ref()?;
+    let members = members(metrics.membership_config.membership());
+    let first_index = core.wal.purged().map_or(0, |purged| purged.index + 1);
+    let peers = members.iter().filter(|member| member.id != core.settings.id).map(|member| {
+        let matched = matched.get(&member.id).and_then(|at| at.as_ref()).map(|at| at.index);
+        let first_missing = matched.map_or(0, |matched| matched + 1);
+        let peer = PeerProgress {
+            matched,
+            bytes: core.wal.size_from(first_missing).bytes,
+            needs_snapshot: first_missing < first_index,
+            last_ack: acked.get(&member.id).and_then(|at| at.as_ref()).map(|at| at.elapsed()),
+        };
+        (member.id, peer)
+    });
+    Some(GroupProgress {
+        leader: core.settings.id,
+        peers: peers.collect(),
+        members,
+        last_log_index: metrics.last_log_index.unwrap_or(0),
+        alive_within: core.settings.alive_within(),
+    })
+}

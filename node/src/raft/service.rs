@@ -1,0 +1,248 @@
+//! What this member does for others. In: calls. Out: their answers. Absent: the check of who calls and who is meant (`peer` has made it).
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest};
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{
+    core::Raft,
+    engine::{
+        encoding::{
+            AppendRequest, AppendResponse, EvictRequest, ForwardRequest, HistoryRequest, JoinMessage, MembershipRequest, ReadIndex,
+            ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, WaitRequest, WaitResponse, WireError,
+        },
+        types::Types,
+    },
+    leadership::status::GroupStatus,
+    membership::{removal::committed_membership, replacement::release},
+    parts::GroupParts,
+    read::linearizable::{charge_reads, read_index},
+    snapshot::receive::receive,
+    write::{forward_budget::ForwardCost, prepared::PreparedCommand, wait_for_all::has_applied},
+};
+use crate::{
+    peer::{PeerRefusal, PeerRequest, PeerService, Responder, RpcMethod},
+    runtime,
+};
+
+/// How many appends of a stream may wait for openraft.
+const MAX_QUEUED_APPENDS: usize = 64;
+
+/// The group as the transport sees it.
+pub(super) struct RaftService {
+    parts: Arc<GroupParts>,
+    /// Snapshots are received one at a time, in order.
+    snapshots: mpsc::UnboundedSender<(PeerRequest, Responder)>,
+}
+
+impl RaftService {
+    pub(super) fn new(parts: Arc<GroupParts>) -> Self {
+        let (snapshots, incoming) = mpsc::unbounded_channel();
+        runtime::spawn(receive(Arc::downgrade(&parts.core), Arc::downgrade(&parts.transfers), incoming));
+        RaftService { parts, snapshots }
+    }
+}
+
+impl PeerService for RaftService {
+    fn serve(&self, request: PeerRequest, reply: Responder) {
+        if request.method == RpcMethod::Snapshot {
+            // What waits is bounded by what a connection may hold. Without a receiver the reply is dropped, and says so.
+            let _ = self.snapshots.send((request, reply));
+            return;
+        }
+        let parts = Arc::clone(&self.parts);
+        runtime::spawn(async move {
+            match dispatch(&parts, request).await {
+                Ok(Some(body)) => reply.send(body),
+                // openraft is closing down. What it made of the call is not known.
+                Ok(None) => drop(reply),
+                Err(error) => {
+                    tracing::warn!(%error, "a member's call cannot be read");
+                    reply.refuse(PeerRefusal::Malformed);
+                }
+            }
+        });
+    }
+
+    fn serve_appends(&self, requests: mpsc::Receiver<(PeerRequest, Responder)>) {
+        runtime::spawn(receive_appends(Arc::clone(&self.parts), requests));
+    }
+
+    fn is_blank(&self) -> bool {
+        GroupStatus::of(&self.parts.core).state == kvfleet_api::admin::MemberState::Blank
+    }
+}
+
+async fn dispatch(parts: &Arc<GroupParts>, PeerRequest { sender, method, body }: PeerRequest) -> Result<Option<Bytes>, WireError> {
+    let core = &parts.core;
+    Ok(match method {
+        RpcMethod::Append => {
+            let rpc = AppendRequest::decode(body)?;
+            record_append(parts, &rpc);
+            append_one(parts, rpc.request).await.map(|response| response.encode())
+        }
+        RpcMethod::Vote | RpcMethod::PreVote => {
+            let request = VoteRequest::<Types>::decode(body)?;
+            // A transfer's vote is for the term after that of the leader who asked for it. A delayed one cannot depose a later leader,
+            // because a term has only one.
+            if !request.leadership_transfer && core.may_have_granted_lease() {
+                return Ok(None);
+            }
+            if method == RpcMethod::PreVote && !core.silence.allows_pre_vote() {
+                return Ok(None);
+            }
+            let result = match method {
+                RpcMethod::Vote => core.raft.vote(request).await,
+                _ => core.raft.pre_vote(request).await,
+            };
+            result.ok().map(|result| result.encode())
+        }
+        RpcMethod::TransferLeader => {
+            let request = TransferLeaderRequest::<Types>::decode(body)?;
+            let result = core.raft.handle_transfer_leader(request).await;
+            result.ok().map(|result| result.encode())
+        }
+        RpcMethod::Forward => {
+            let rpc = ForwardRequest::decode(body)?;
+            let received = PreparedCommand::decode(rpc.proposal).map_err(|_| WireError::unknown("command", 0_u64))?;
+            let cost = ForwardCost {
+                bytes: rpc.cost,
+                requests: rpc.requests,
+            };
+            let deadline = deadline_after(rpc.timeout_ms);
+            Some(parts.writes.propose_forwarded(received, cost, deadline).await.encode())
+        }
+        RpcMethod::ReadIndex => {
+            let rpc = ReadIndexRequest::decode(body)?;
+            if !core.leadership.borrow().is_leader {
+                return Ok(Some(ReadIndex::Retry.encode()));
+            }
+            let throttled = charge_reads(core, &rpc.usage);
+            let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, rpc.barrier()));
+            let result = read.await.unwrap_or(ReadIndex::Retry);
+            Some(ReadIndexResponse { result, throttled }.encode())
+        }
+        RpcMethod::Membership => Some(match MembershipRequest::decode(body)? {
+            MembershipRequest::Get => committed_membership(core).encode(),
+            MembershipRequest::Change { timeout_ms, change } => {
+                parts.changes.change_forwarded(change, deadline_after(timeout_ms)).await.encode()
+            }
+        }),
+        RpcMethod::Release => Some(release(core, sender, ReleaseRequest::decode(body)?).await.encode()),
+        RpcMethod::WaitApplied => {
+            let WaitRequest { timeout_ms, revision } = WaitRequest::decode(body)?;
+            let applied = has_applied(core, revision, deadline_after(timeout_ms)).await;
+            Some(WaitResponse { applied }.encode())
+        }
+        RpcMethod::Checkpoints => Some(parts.digests.own_checkpoints().encode()),
+        RpcMethod::Join => {
+            let rpc = JoinMessage::decode(body)?;
+            let deadline = deadline_after(rpc.timeout_ms);
+            Some(parts.joins.join(rpc.into_request()?, deadline).await.encode())
+        }
+        RpcMethod::History => Some(parts.remote_history.serve(HistoryRequest::decode(body)?).await.encode()),
+        RpcMethod::Evict => Some(parts.evictor.serve(EvictRequest::decode(body)?).await.encode()),
+        // The session answers these, and `serve` has handed the snapshots on.
+        RpcMethod::Snapshot | RpcMethod::Ping | RpcMethod::Identify | RpcMethod::Unknown(_) => None,
+    })
+}
+
+fn deadline_after(timeout_ms: u32) -> Instant {
+    Instant::now() + Duration::from_millis(u64::from(timeout_ms))
+}
+
+/// A heartbeat, or the first append of a leader that looks for where the logs part.
+async fn append_one(parts: &GroupParts, request: AppendEntriesRequest<Types>) -> Option<AppendResponse> {
+    let mut results = Box::pin(parts.core.raft.stream_append(stream::iter([request])));
+    let result = results.next().await?.ok()?;
+    record_contact(parts, &result);
+    Some(append_response(parts, result))
+}
+
+fn append_response(parts: &GroupParts, result: StreamAppendResult<Types>) -> AppendResponse {
+    AppendResponse {
+        tick: parts.freshness.tick(),
+        result,
+    }
+}
+
+/// Also from a leader that has been replaced: what it says of its time is true.
+fn record_append(parts: &GroupParts, rpc: &AppendRequest) {
+    parts.retention.advance(rpc.first_needed);
+    parts.health.disk.record_append(rpc.request.vote.leader_id.voted_for);
+    if let Some(commit) = rpc.commit {
+        parts.freshness.record(commit);
+    }
+}
+
+/// An append that was not refused for its vote came from the leader.
+fn record_contact(parts: &GroupParts, result: &StreamAppendResult<Types>) {
+    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+        parts.core.record_leader_contact();
+    }
+}
+
+/// The appends of one connection. Those with one number are one ordered stream of openraft; after it has refused one, the rest of that
+/// number was sent before the leader knew and is dropped.
+async fn receive_appends(parts: Arc<GroupParts>, mut requests: mpsc::Receiver<(PeerRequest, Responder)>) {
+    let mut current: Option<AppendStream> = None;
+    while let Some((PeerRequest { body, .. }, reply)) = requests.recv().await {
+        let rpc = match AppendRequest::decode(body) {
+            Ok(rpc) => rpc,
+            Err(error) => {
+                tracing::warn!(%error, "a member's append cannot be read");
+                reply.refuse(PeerRefusal::Malformed);
+                continue;
+            }
+        };
+        let Some(id) = rpc.stream else {
+            reply.refuse(PeerRefusal::Malformed);
+            continue;
+        };
+        record_append(&parts, &rpc);
+        let stream = match current.take() {
+            Some(stream) if stream.id == id => stream,
+            _ => AppendStream::start(&parts, id),
+        };
+        stream.push(rpc.request, reply).await;
+        current = Some(stream);
+    }
+}
+
+struct AppendStream {
+    id: u64,
+    requests: mpsc::Sender<AppendEntriesRequest<Types>>,
+    replies: mpsc::UnboundedSender<Responder>,
+}
+
+impl AppendStream {
+    fn start(parts: &Arc<GroupParts>, id: u64) -> Self {
+        let (requests, queued) = mpsc::channel(MAX_QUEUED_APPENDS);
+        let (replies, pending) = mpsc::unbounded_channel();
+        runtime::spawn(run_append_stream(Arc::clone(parts), queued, pending));
+        AppendStream { id, requests, replies }
+    }
+
+    async fn push(&self, request: AppendEntriesRequest<Types>, reply: Responder) {
+        // The reply first, so that it is there when the answer is. Of a stream that has ended both are dropped.
+        let _ = self.replies.send(reply);
+        let _ = self.requests.send(request).await;
+    }
+}
+
+async fn run_append_stream(
+    parts: Arc<GroupParts>,
+    mut queued: mpsc::Receiver<AppendEntriesRequest<Types>>,
+    mut pending: mpsc::UnboundedReceiver<Responder>,
+) {
+    let raft: Raft = parts.core.raft.clone();
+    let mut results = Box::pin(raft.stream_append(stream::poll_fn(move |context| queued.poll_recv(context))));
+    while let Some(Ok(result)) = results.next().await {
+        record_contact(&parts, &result);
+        let Some(reply) = pending.recv().await else { return };
+        reply.send(append_response(&parts, result).encode());
+    }
+}

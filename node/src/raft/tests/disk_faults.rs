@@ -1,0 +1,230 @@
+//! Disks that are full, hang or fail, and clocks that are off.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use kvfleet_api::admin::{Role, Settings};
+use tokio::time::Instant;
+
+use super::{
+    commands::{delete, put, put_tenant},
+    faulty_disk::DiskMode,
+    test_cluster::{TIMEOUT, TestCluster, deadline, get},
+};
+use crate::{
+    raft::{Group, ProposeError},
+    state::{Command, DeleteResult, OpResponse, Response},
+};
+
+impl TestCluster {
+    fn set_free_space(&self, idx: usize, bytes: u64) {
+        self.transport(idx).disk_space().set_local_free(bytes);
+    }
+
+    /// Proposes until the answer is as wanted; the members look at their disks ten times a second.
+    async fn propose_until(&self, idx: usize, command: Command, accept: impl Fn(&Result<Response, ProposeError>) -> bool) {
+        let limit = deadline();
+        loop {
+            let attempt_deadline = Instant::now() + Duration::from_secs(5);
+            let result = self.group(idx).propose(command.clone(), attempt_deadline).await;
+            if accept(&result) {
+                return;
+            }
+            assert!(Instant::now() < limit, "through {idx}: {result:?}");
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn set_all_disks(&self, mode: DiskMode) {
+        (0..self.members.len()).for_each(|idx| self.faults(idx).set(mode));
+    }
+
+    async fn wait_for_other_leader(&self, old: usize) -> usize {
+        let limit = deadline();
+        loop {
+            let leads = |idx: &usize| *idx != old && self.group(*idx).status().role == Some(Role::Primary);
+            if let Some(idx) = self.running().into_iter().find(leads) {
+                return idx;
+            }
+            assert!(Instant::now() < limit, "member {old} still leads: {:?}", self.group(old).status());
+            let _ = tokio::time::timeout(Duration::from_millis(10), self.group(old).watch().changed()).await;
+        }
+    }
+}
+
+fn is_no_space(result: &Result<Response, ProposeError>) -> bool {
+    *result == Err(ProposeError::NoSpace)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quorum_without_space_rejects_only_writes_that_add_data() {
+    let (cluster, leader, others) = TestCluster::with_leader().await;
+    cluster.put(leader, "k", "v").await;
+
+    cluster.set_free_space(others[0], 0);
+    cluster.put(leader, "one follower short", "v").await;
+    cluster.set_free_space(others[1], 0);
+    for idx in 0..3 {
+        cluster.propose_until(idx, put("new", "v"), is_no_space).await;
+    }
+    let group = cluster.group(others[0]);
+    assert_eq!(group.propose(put_tenant("second", 1), deadline()).await, Err(ProposeError::NoSpace));
+    let changed = group.propose(put_tenant("t", 2), deadline()).await;
+    assert!(
+        matches!(changed, Ok(Response::Tenant(_))),
+        "a tenant that is there may be configured: {changed:?}"
+    );
+    let settings = Command::PutSettings(Settings::default());
+    assert!(cluster.group(leader).propose(settings, deadline()).await.is_ok());
+    assert_eq!(cluster.get(others[1], "k").await.as_deref(), Some("v"), "reads go on");
+    let deleted = group.propose(delete("k"), deadline()).await.unwrap();
+    assert!(
+        matches!(
+            deleted.single_result(),
+            Some(OpResponse::Delete(DeleteResult { revision: Some(_) }))
+        ),
+        "{deleted:?}"
+    );
+    assert_eq!(cluster.leader().await, leader, "no member could do better");
+
+    cluster.set_free_space(others[0], 1 << 30);
+    cluster.propose_until(others[1], put("k", "again"), Result::is_ok).await;
+    assert_eq!(cluster.get(leader, "k").await.as_deref(), Some("again"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_member_without_space_transfers_leadership() {
+    let (cluster, leader, _) = TestCluster::with_leader().await;
+    cluster.set_free_space(leader, 0);
+    let next = cluster.wait_for_other_leader(leader).await;
+    cluster.put(leader, "through the one without room", "v").await;
+    assert_eq!(cluster.leader().await, next, "it stays there");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_log_acknowledges_nothing_and_recovers() {
+    let (cluster, leader, _) = TestCluster::with_leader().await;
+    let mut written = BTreeMap::from([("before".to_owned(), "v".to_owned())]);
+    cluster.put(leader, "before", "v").await;
+    cluster.set_all_disks(DiskMode::Full);
+    // Whatever meets the full disk first waits; from then on nothing more is queued.
+    let in_flight = cluster.group(leader).clone();
+    let far_deadline = Instant::now() + Duration::from_secs(300);
+    let in_flight = tokio::spawn(async move { in_flight.propose(put("under way", "v"), far_deadline).await });
+    for idx in 0..3 {
+        cluster.propose_until(idx, put("refused", "v"), is_no_space).await;
+        cluster.propose_until(idx, delete("refused"), is_no_space).await;
+    }
+    if in_flight.is_finished() {
+        let early = in_flight.await.unwrap();
+        assert!(early.is_err(), "nothing is acknowledged without the disk: {early:?}");
+    }
+    let local = cluster.group(leader).local_read().unwrap();
+    assert_eq!(get(local, "before").await.as_deref(), Some("v"), "reads go on");
+    cluster.set_all_disks(DiskMode::Healthy);
+    for idx in 0..3 {
+        let key = format!("after {idx}");
+        cluster.propose_until(idx, put(&key, "v"), Result::is_ok).await;
+        written.insert(key, "v".to_owned());
+    }
+    cluster.assert_contains(&written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_hung_disk_transfers_leadership_and_is_not_ready() {
+    let (cluster, leader, _) = TestCluster::with_leader().await;
+    cluster.put(leader, "before", "v").await;
+    cluster.faults(leader).set(DiskMode::Hung);
+    let hung = Instant::now();
+    // Something must want the disk.
+    let in_flight = cluster.group(leader).clone();
+    let in_flight = tokio::spawn(async move { in_flight.propose(put("under way", "v"), deadline()).await });
+    cluster.wait_for_other_leader(leader).await;
+    let moved = hung.elapsed();
+    cluster.put((leader + 1) % 3, "after", "v").await;
+    println!("led by another after {moved:?}, writes resumed after {:?}", hung.elapsed());
+    cluster.wait_for(leader, "not ready", |group| !group.is_ready()).await;
+    let reason = cluster.group(leader).readiness().unwrap_err();
+    assert!(reason.contains("the log has waited") && reason.contains("for the disk"), "{reason}");
+    assert!(cluster.group(leader).stall().is_some());
+
+    cluster.faults(leader).set(DiskMode::Healthy);
+    cluster.wait_for(leader, "ready again", Group::is_ready).await;
+    assert!(
+        cluster
+            .group(leader)
+            .stall()
+            .is_none_or(|stall| stall.duration < Duration::from_secs(1))
+    );
+    let mut written = BTreeMap::from([("before", "v"), ("after", "v")].map(|(key, value)| (key.to_owned(), value.to_owned())));
+    if in_flight.await.unwrap().is_ok() {
+        written.insert("under way".to_owned(), "v".to_owned());
+    }
+    cluster.assert_contains(&written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_stay_ready_when_all_disks_hang() {
+    let (cluster, leader, _) = TestCluster::with_leader().await;
+    cluster.put(leader, "before", "v").await;
+    for idx in 0..3 {
+        cluster.wait_for(idx, "ready", Group::is_ready).await;
+    }
+    cluster.set_all_disks(DiskMode::Hung);
+    let in_flight = cluster.group(leader).clone();
+    let in_flight = tokio::spawn(async move { in_flight.propose(put("under way", "v"), deadline()).await });
+    let has_waited = |group: &Group| group.stall().is_some_and(|stall| stall.duration > Duration::from_secs(2));
+    for idx in 0..3 {
+        cluster.wait_for(idx, "stalled", has_waited).await;
+    }
+    let statuses = [0, 1, 2].map(|idx| (cluster.group(idx).readiness(), cluster.group(idx).isolated_stall(Duration::ZERO)));
+    cluster.set_all_disks(DiskMode::Healthy);
+    assert!(statuses.iter().all(|statuses| *statuses == (Ok(()), None)), "{statuses:?}");
+    drop(in_flight.await.unwrap());
+    cluster.propose_until(leader, put("after", "v"), Result::is_ok).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_flush_stops_the_member() {
+    let (mut cluster, leader, _) = TestCluster::with_leader().await;
+    cluster.put(leader, "before", "v").await;
+    cluster.faults(leader).set(DiskMode::Failing);
+    let group = cluster.group(leader).clone();
+    let in_flight = tokio::spawn(async move { group.propose(put("under way", "v"), deadline()).await });
+    let reason = tokio::time::timeout(TIMEOUT, cluster.group(leader).failed()).await.unwrap();
+    // Whichever meets it first: the log itself, or the apply thread that waits for the log.
+    assert!(
+        reason.contains("input/output error") || reason.contains("the log has failed"),
+        "{reason}"
+    );
+    assert!(!cluster.group(leader).is_ready());
+    let _ = in_flight.await.unwrap();
+    assert!(cluster.try_stop(leader).await.is_err(), "it had failed");
+    let next = cluster.leader().await;
+    cluster.put(next, "after", "v").await;
+    assert_eq!(cluster.get(next, "before").await.as_deref(), Some("v"));
+}
+
+/// A member whose clock is off does not stamp what others' records live by; and leadership does not wander for it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
+    let (cluster, leader, others) = TestCluster::with_leader().await;
+    // One of the others is off as well: it is no successor.
+    cluster.transport(leader).clock().set_offset(-5_000);
+    cluster.transport(others[0]).clock().set_offset(4_000);
+    let is_skewed = |group: &Group| group.status().clock_skew_ms < -1_000;
+    cluster.wait_for(leader, "off by seconds", is_skewed).await;
+    let started = Instant::now();
+    let next = cluster.wait_for_other_leader(leader).await;
+    let elapsed = started.elapsed();
+    println!("led by another after {elapsed:?}");
+    assert_eq!(next, others[1]);
+    assert!(elapsed >= Duration::from_secs(2), "a moment's skew is no reason: {elapsed:?}");
+    let reports_both = |group: &Group| {
+        let skews = group.member_statuses().into_iter().filter_map(|member| member.clock_skew_ms);
+        skews.filter(|skew| skew.abs() > 3_000).count() == 2
+    };
+    cluster.wait_for(next, "telling whose clocks are off", reports_both).await;
+    let term = cluster.group(next).status().term;
+    cluster.put_many(50).await;
+    assert_eq!((cluster.leader().await, cluster.group(next).status().term), (next, term));
+}

@@ -1,0 +1,90 @@
+//! The leader chooses what goes from a full cache, and knows what was read on the other members.
+
+use kvfleet_api::tenant::Eviction;
+
+use super::{
+    commands::{put, put_tenant},
+    test_cluster::{TIMEOUT, TestCluster, deadline},
+};
+use crate::{
+    raft::Group,
+    state::{Capacity, Command, Level, Response, TenantId},
+};
+
+const TENANT: TenantId = TenantId(1);
+
+/// A group whose tenant `t` is a cache that is full with `a`, `b` and `c`; its leader, and another member.
+async fn full_cache() -> (TestCluster, usize, usize) {
+    let (cluster, leader, [other, _]) = TestCluster::with_leader().await;
+    // Another leader would not know the reads that this one was told of.
+    cluster.disable_election_timers(&[0, 1, 2]);
+    let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
+    cluster.wait_for(leader, "at the level of caches", has_level).await;
+    set_quota(cluster.group(leader), 2, 3).await;
+    for key in ["a", "b", "c"] {
+        cluster.group(leader).propose(put(key, "v"), deadline()).await.unwrap();
+    }
+    (cluster, leader, other)
+}
+
+async fn set_quota(group: &Group, generation: u64, quota_keys: u64) {
+    let Command::PutTenant { name, mut config } = put_tenant("t", generation) else {
+        unreachable!()
+    };
+    config.limits.eviction = Eviction::LeastRecentlyUsed;
+    config.limits.quota_keys = quota_keys;
+    let result = group.propose(Command::PutTenant { name, config }, deadline()).await;
+    assert!(matches!(result, Ok(Response::Tenant(_))), "{result:?}");
+}
+
+/// What the data port does for a read.
+async fn read(group: &Group, key: &str) {
+    let view = group.read_barrier(deadline()).await.unwrap().view;
+    group.record_read(TENANT, key, view.revision());
+}
+
+/// What would go for one more record.
+async fn next_victim(group: &Group) -> String {
+    let needed = Capacity { records: 1, bytes: 2 };
+    let victims = group.victims(TENANT, needed, vec!["d".to_owned()], deadline()).await.unwrap();
+    victims.into_iter().next().unwrap()
+}
+
+/// covers row 90
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn key_read_only_on_a_follower_is_not_evicted() {
+    let (cluster, leader, other) = full_cache().await;
+    assert_eq!(next_victim(cluster.group(leader)).await, "a");
+    assert_eq!(next_victim(cluster.group(other)).await, "a", "it asks the leader");
+    // The member that was read from asks: it tells at once.
+    read(cluster.group(other), "a").await;
+    assert_eq!(next_victim(cluster.group(other)).await, "b");
+    assert_eq!(next_victim(cluster.group(leader)).await, "b");
+    // No write asks there: it tells by itself.
+    read(cluster.group(other), "b").await;
+    let reported = async { while next_victim(cluster.group(leader)).await != "c" {} };
+    tokio::time::timeout(TIMEOUT, reported).await.unwrap();
+    let Command::Write(mut write) = put("d", "v") else { unreachable!() };
+    write.victims = vec![next_victim(cluster.group(other)).await];
+    cluster.group(other).propose(Command::Write(write), deadline()).await.unwrap();
+    let mut remaining = Vec::new();
+    for key in ["a", "b", "c", "d"] {
+        remaining.extend(cluster.get(leader, key).await.map(|_| key));
+    }
+    assert_eq!(remaining, ["a", "b", "d"]);
+}
+
+/// No write asks for it: one that needs more room than it may evict would never come through.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cache_shrinks_when_quota_is_lowered() {
+    let (cluster, leader, _) = full_cache().await;
+    read(cluster.group(leader), "a").await;
+    set_quota(cluster.group(leader), 3, 1).await;
+    let shrunk = |group: &Group| group.parts.core.views.peek().shortfall(TENANT, Capacity::default()) == Capacity::default();
+    cluster.wait_for(leader, "within its quota", shrunk).await;
+    let mut remaining = Vec::new();
+    for key in ["a", "b", "c"] {
+        remaining.extend(cluster.get(leader, key).await.map(|_| key));
+    }
+    assert_eq!(remaining, ["a"], "the warmest stays");
+}

@@ -1,0 +1,145 @@
+//! Members are lost.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    commands::put,
+    test_cluster::{TIMEOUT, TestCluster, get, is_put, is_unknown, read},
+    workload::{Workload, WriteAttempt, acknowledged},
+};
+use crate::{raft::Barrier, time_limit};
+
+/// The longest time without an acknowledged write.
+fn longest_gap(writes: &[WriteAttempt]) -> Duration {
+    let written = writes.iter().filter(|write| is_put(&write.result)).map(|write| write.finished);
+    let previous = [writes[0].started].into_iter().chain(written.clone());
+    written.zip(previous).map(|(next, last)| next - last).max().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_failure_loses_no_acknowledged_write() {
+    let mut cluster = TestCluster::formed(3).await;
+    let (mut written, mut longest) = (BTreeMap::new(), Duration::ZERO);
+    for round in 0..3 {
+        let leader = cluster.leader().await;
+        let [one, other] = [1, 2].map(|next| (leader + next) % 3);
+        let writers = cluster.spawn_writers(&[one, one, other, other], &format!("round {round}/"));
+        writers.wait_for_more(15).await;
+        cluster.stop(leader).await;
+        writers.wait_for_more(15).await;
+        let writes = writers.finish().await;
+        longest = writes.iter().map(|writes| longest_gap(writes)).max().unwrap().max(longest);
+        written.extend(acknowledged(writes));
+        cluster.assert_contains(&written).await;
+        cluster.start(leader).await;
+        cluster.assert_contains(&written).await;
+    }
+    time_limit::check(
+        "longest gap between acknowledged writes of one writer",
+        longest,
+        Duration::from_secs(10),
+    );
+}
+
+/// A proposal is never left to its deadline: whatever had it is gone, and that is known long before.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn in_flight_proposals_complete_when_leader_stops() {
+    let (mut cluster, leader, _) = TestCluster::with_leader().await;
+    let far_deadline = Instant::now() + Duration::from_secs(300);
+    let in_flight: Vec<_> = (0..300)
+        .map(|number| {
+            let group = cluster.group(number % 3).clone();
+            tokio::spawn(async move {
+                let key = format!("u{number}");
+                (number, group.propose(put(&key, "v"), far_deadline).await)
+            })
+        })
+        .collect();
+    cluster.stop(leader).await;
+    let started = Instant::now();
+    let mut acknowledged = BTreeMap::new();
+    for proposal in in_flight {
+        let completed = tokio::time::timeout_at(started + Duration::from_secs(20), proposal).await;
+        let (number, result) = completed.expect("an answer long before the deadline").unwrap();
+        match result {
+            Ok(_) => drop(acknowledged.insert(format!("u{number}"), "v".to_owned())),
+            Err(error) => assert!(is_unknown(&error) || number % 3 == leader, "{number}: {error:?}"),
+        }
+    }
+    cluster.leader().await;
+    cluster.assert_contains(&acknowledged).await;
+}
+
+/// A leader that has lost its quorum says within two leases and an election that it does not know; once the others are back, all goes on.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_write_is_acknowledged_without_quorum() {
+    let (mut cluster, leader, others) = TestCluster::with_leader().await;
+    cluster.put(leader, "before", "v").await;
+    for idx in others {
+        cluster.stop(idx).await;
+    }
+    let started = Instant::now();
+    let result = cluster
+        .group(leader)
+        .propose(put("cut off", "v"), started + Duration::from_secs(300));
+    let result = tokio::time::timeout(Duration::from_secs(20), result).await;
+    // Proposed before its lease ran out: unknown, soon. After that it is not proposed at all, and waits for a quorum.
+    if let Ok(result) = result {
+        assert!(is_unknown(&result.clone().unwrap_err()), "{result:?}");
+    }
+    let short_deadline = Instant::now() + Duration::from_millis(500);
+    assert!(cluster.group(leader).read_barrier(short_deadline).await.is_err());
+    cluster.wait_for(leader, "unready", |group| !group.is_ready()).await;
+    for idx in others {
+        cluster.start(idx).await;
+    }
+    cluster.put(leader, "after", "v").await;
+    assert_eq!(cluster.get(others[0], "before").await.as_deref(), Some("v"));
+    assert_eq!(cluster.get(others[1], "after").await.as_deref(), Some("v"));
+}
+
+/// A log that takes nothing more ends the member: it says why, answers every caller that waits, and the others go on without it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_failed_log_reports_it_and_is_replaced() {
+    let (mut cluster, leader, _) = TestCluster::with_leader().await;
+    cluster.put(leader, "before", "v").await;
+    cluster.close_log(leader).await;
+    let group = cluster.group(leader).clone();
+    let far_deadline = Instant::now() + Duration::from_secs(300);
+    let pending = tokio::spawn(async move { group.propose(put("under way", "v"), far_deadline).await });
+    let reason = tokio::time::timeout(TIMEOUT, cluster.group(leader).failed()).await.unwrap();
+    assert!(!reason.is_empty());
+    let result = tokio::time::timeout(TIMEOUT, pending).await.unwrap().unwrap();
+    assert!(is_unknown(result.as_ref().unwrap_err()), "{result:?}");
+    assert!(!cluster.group(leader).is_ready());
+    assert!(cluster.group(leader).local_read().is_err());
+    cluster.stop(leader).await;
+    let next = cluster.leader().await;
+    cluster.put(next, "after", "v").await;
+    assert_eq!(cluster.get(next, "before").await.as_deref(), Some("v"));
+}
+
+/// Nor is a read: it is asked of the next leader as soon as there is one, whether the connection to the last one broke or has only fallen
+/// silent.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn in_flight_reads_complete_when_leader_is_lost() {
+    for barrier in [Barrier::Quorum, Barrier::Lease] {
+        let (cluster, leader, others) = TestCluster::with_leader().await;
+        cluster.put(leader, "k", "v").await;
+        let groups = (0..20).map(|number| cluster.group(others[number % 2]).clone());
+        let readers = Workload::start(groups, move |group, _| async move {
+            let started = Instant::now();
+            let point = read(&group, barrier, started + Duration::from_secs(300)).await;
+            assert_eq!(get(point.unwrap(), "k").await.as_deref(), Some("v"));
+            started.elapsed()
+        });
+        readers.wait_for_more(3).await;
+        cluster.isolate(leader);
+        cluster.leader_of(&others).await;
+        readers.wait_for_more(3).await;
+        let longest = readers.finish().await.into_iter().flatten().max().unwrap();
+        time_limit::check(&format!("{barrier:?}: slowest read"), longest, Duration::from_secs(10));
+    }
+}

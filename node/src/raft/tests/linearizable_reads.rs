@@ -1,0 +1,75 @@
+//! Reads see what was acknowledged before them.
+
+use super::{
+    commands::{put, put_with_ttl},
+    test_cluster::{TestCluster, deadline, get, is_put},
+};
+use crate::{
+    raft::Group,
+    state::{OpResponse, PutResult, Response, Ttl},
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn linearizable_read_on_follower_is_never_stale() {
+    let (cluster, leader, followers) = TestCluster::with_leader().await;
+    let mut behind = 0;
+    for number in 0..300_u32 {
+        let value = number.to_string();
+        let revision = cluster.put(leader, "k", &value).await;
+        // What the follower holds before it asks the leader: if it were never behind, the barrier would not be tested.
+        let follower = cluster.group(followers[number as usize % 2]);
+        behind += u32::from(follower.local_read().unwrap().view.revision() < revision);
+        let point = follower.read_barrier(deadline()).await.unwrap();
+        assert!(point.view.revision() >= revision);
+        assert_eq!(get(point, "k").await, Some(value));
+    }
+    assert!(
+        behind > 0,
+        "no follower was ever behind: reading without the barrier would have passed too"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_readers_see_their_own_writes() {
+    let cluster = TestCluster::formed(3).await;
+    let read = |group: Group, number| async move {
+        for round in 0..10 {
+            let (key, value) = (format!("k{number}"), format!("{round}"));
+            let result = group.propose(put(&key, &value), deadline()).await;
+            assert!(is_put(&result), "{result:?}");
+            assert_eq!(get(group.read_barrier(deadline()).await.unwrap(), &key).await, Some(value));
+        }
+    };
+    cluster.run_clients(60, read).await;
+}
+
+/// What is absent for one reader because its time is over is absent for every later reader, whichever member answers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn expired_record_does_not_reappear() {
+    let cluster = TestCluster::formed(3).await;
+    let result = cluster
+        .group(0)
+        .propose(put_with_ttl("brief", "v", Ttl::For(1_000)), deadline())
+        .await;
+    let Ok(Some(OpResponse::Put(PutResult {
+        expires_at_ms: Some(expires),
+        ..
+    }))) = result.as_ref().map(Response::single_result)
+    else {
+        panic!("{result:?}")
+    };
+    let mut expired = false;
+    let limit = deadline();
+    for idx in (0..3).cycle() {
+        let point = cluster.group(idx).read_barrier(deadline()).await.unwrap();
+        let now_ms = point.now_ms;
+        let found = get(point, "brief").await;
+        assert!(!(expired && found.is_some()), "it came back on member {idx}");
+        assert!(found.is_some() || now_ms >= expires, "it went before its time");
+        if found.is_none() && expired {
+            break;
+        }
+        expired = found.is_none();
+        assert!(tokio::time::Instant::now() < limit);
+    }
+}

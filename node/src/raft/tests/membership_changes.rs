@@ -1,0 +1,283 @@
+//! Members come and go.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use kvfleet_api::admin::{MemberState, Role};
+use tokio::time::Instant;
+
+use super::{
+    assertions::assert_refused,
+    test_cluster::{TestCluster, deadline},
+    workload::acknowledged,
+};
+use crate::{
+    raft::{Group, MemberChange, MembershipError, MembershipRefusal as Refusal},
+    time_limit,
+};
+
+/// Adds a learner and lets it vote as soon as that is not refused.
+async fn add_voter(cluster: &TestCluster, via: usize, idx: usize) {
+    cluster.change(via, MemberChange::AddLearner(cluster.learner(idx))).await;
+    let promote = MemberChange::Promote {
+        id: cluster.members[idx].id,
+    };
+    let limit = deadline();
+    while let Err(error) = cluster.group(via).change_members(promote.clone(), deadline()).await {
+        assert!(Instant::now() < limit, "{error:?}");
+        assert_refused(Err::<(), _>(error), Refusal::NotCaughtUp, &[]);
+    }
+}
+
+fn voters(group: &Group) -> BTreeSet<u64> {
+    let members = group.status().members;
+    members.iter().filter(|member| member.voter).map(|member| member.id).collect()
+}
+
+fn ids(cluster: &TestCluster, indexes: &[usize]) -> BTreeSet<u64> {
+    indexes.iter().map(|idx| cluster.members[*idx].id).collect()
+}
+
+async fn wait_for_voters(cluster: &TestCluster, idx: usize, indexes: &[usize]) {
+    let expected = ids(cluster, indexes);
+    cluster
+        .wait_for(idx, "of the right voters", |group| voters(group) == expected)
+        .await;
+}
+
+/// covers rows 67, 70, 113
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn group_grows_and_shrinks_under_load_without_losing_writes() {
+    let mut cluster = TestCluster::formed(1).await;
+    let writers = cluster.spawn_writers(&[0], "all along");
+    for size in 2..=5_usize {
+        let idx = cluster.add_blank().await;
+        add_voter(&cluster, size % idx, idx).await;
+        cluster.wait_ready(idx).await;
+        wait_for_voters(&cluster, 0, &(0..size).collect::<Vec<_>>()).await;
+    }
+    let followers = cluster.spawn_writers(&[2, 4], "of five");
+    cluster.put(3, "k", "v").await;
+    let mut written = acknowledged(followers.finish().await);
+    written.insert("k".to_owned(), "v".to_owned());
+    for size in (1..=4_usize).rev() {
+        // Whichever leads: the one with the highest number goes, so a leader goes too sooner or later.
+        let leaving = cluster.members[size].id;
+        cluster.change(size - 1, MemberChange::Remove { id: leaving }).await;
+        wait_for_voters(&cluster, 0, &(0..size).collect::<Vec<_>>()).await;
+        cluster.stop(size).await;
+    }
+    written.extend(acknowledged(writers.finish().await));
+    cluster.assert_contains(&written).await;
+    assert_eq!(cluster.group(0).status().role, Some(Role::Primary));
+}
+
+/// covers row 113
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_voter_is_replaced_at_the_same_address() {
+    let (mut cluster, third, [lost, follower]) = TestCluster::with_leader().await;
+    let writers = cluster.spawn_writers(&[follower], "w");
+    cluster.stop(lost).await;
+    let new = cluster.add_replacement(lost).await;
+    let replace = MemberChange::Replace {
+        old: cluster.members[lost].id,
+        new: cluster.learner(new),
+    };
+    // Two that ask at once, on two members, wait for one change.
+    let (one, other) = tokio::join!(
+        cluster.group(follower).change_members(replace.clone(), deadline()),
+        cluster.group(third).change_members(replace.clone(), deadline()),
+    );
+    assert_eq!((one, other), (Ok(()), Ok(())));
+    assert_eq!(
+        cluster.group(follower).change_members(replace, deadline()).await,
+        Ok(()),
+        "asked again"
+    );
+    wait_for_voters(&cluster, follower, &[follower, third, new]).await;
+    cluster.wait_ready(new).await;
+    cluster.assert_contains(&acknowledged(writers.finish().await)).await;
+
+    // The new one counts: with another voter gone, writes still find a majority.
+    cluster.stop(third).await;
+    // A write that is sent to the stopped leader has an unknown outcome.
+    cluster.leader().await;
+    cluster.put(new, "with", "two").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_transfers_leadership_before_its_removal() {
+    let (cluster, leader, others) = TestCluster::with_leader().await;
+    cluster.disable_election_timers(&others);
+    let writers = cluster.spawn_writers(&others, "w");
+    let started = Instant::now();
+    let id = cluster.members[leader].id;
+    cluster.change(leader, MemberChange::Remove { id }).await;
+    time_limit::check("removal of the leader", started.elapsed(), Duration::from_secs(5));
+    wait_for_voters(&cluster, others[0], &others).await;
+    cluster.group(leader).removed().await;
+    let status = cluster.group(leader).status();
+    assert_eq!((status.state, status.role), (MemberState::Removed, None));
+    assert!(!cluster.group(leader).is_ready());
+    let term = cluster.group(others[0]).status().term;
+    acknowledged(writers.finish().await);
+    cluster.put(others[1], "k", "v").await;
+    let after = cluster.group(others[0]).status().term;
+    assert_eq!(after, term, "no member is disturbed by the one that left");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn offline_member_learns_of_its_removal() {
+    let (mut cluster, leader, [offline, third]) = TestCluster::with_leader().await;
+    cluster.stop(offline).await;
+    cluster
+        .change(
+            leader,
+            MemberChange::Remove {
+                id: cluster.members[offline].id,
+            },
+        )
+        .await;
+    wait_for_voters(&cluster, third, &[leader, third]).await;
+    cluster.start(offline).await;
+    let limit = tokio::time::timeout_at(deadline(), cluster.group(offline).removed());
+    limit.await.unwrap();
+    assert_eq!(cluster.group(offline).status().state, MemberState::Removed);
+
+    // Its id is used up, though no member of the group remembers it.
+    let change = MemberChange::AddLearner(cluster.learner(offline));
+    let result = cluster.group(leader).change_members(change, deadline()).await;
+    assert_refused(result, Refusal::NotBlank, &["never used again", "empty data directory"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsafe_changes_are_refused() {
+    let (mut cluster, leader, [follower, third]) = TestCluster::with_leader().await;
+    let new = cluster.add_blank().await;
+    let expect_refusal = async |cluster: &TestCluster, change, refusal, fragments: &[&str]| {
+        assert_refused(cluster.group(follower).change_members(change, deadline()).await, refusal, fragments);
+    };
+    let (learner, id) = (cluster.learner(new), cluster.members[new].id);
+
+    let mut wrong_id = learner.clone();
+    wrong_id.id += 1;
+    expect_refusal(&cluster, MemberChange::AddLearner(wrong_id), Refusal::Unreachable, &["not m4"]).await;
+    let mut absent = learner.clone();
+    absent.peer = "127.0.0.1:1".to_owned();
+    expect_refusal(
+        &cluster,
+        MemberChange::AddLearner(absent),
+        Refusal::Unreachable,
+        &["start it first"],
+    )
+    .await;
+    let mut same_name = learner.clone();
+    same_name.name = cluster.learner(third).name;
+    expect_refusal(&cluster, MemberChange::AddLearner(same_name), Refusal::AddressTaken, &[]).await;
+    let mut taken = learner.clone();
+    taken.id = cluster.members[third].id;
+    expect_refusal(&cluster, MemberChange::AddLearner(taken), Refusal::IdTaken, &[]).await;
+    expect_refusal(&cluster, MemberChange::Promote { id }, Refusal::NoSuchMember, &[]).await;
+
+    // A learner that is not there any more does not get a vote.
+    cluster.change(follower, MemberChange::AddLearner(learner.clone())).await;
+    cluster.change(follower, MemberChange::AddLearner(learner)).await;
+    cluster.stop(new).await;
+    expect_refusal(&cluster, MemberChange::Promote { id }, Refusal::NotCaughtUp, &["m4"]).await;
+    cluster.change(follower, MemberChange::Remove { id }).await;
+    assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]));
+
+    // With one voter gone, no other may go.
+    cluster.stop(third).await;
+    let id = cluster.members[follower].id;
+    expect_refusal(
+        &cluster,
+        MemberChange::Remove { id },
+        Refusal::QuorumAtRisk,
+        &["1 are heard", "2 are needed"],
+    )
+    .await;
+    assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_voter_cannot_be_removed() {
+    let cluster = TestCluster::formed(1).await;
+    let remove = MemberChange::Remove { id: cluster.members[0].id };
+    let result = cluster.group(0).change_members(remove, deadline()).await;
+    assert_refused(result, Refusal::LastVoter, &["only voter"]);
+    cluster.put(0, "k", "v").await;
+}
+
+/// covers row 113
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_change_is_refused_and_names_the_running_one() {
+    let (mut cluster, leader, [old, third]) = TestCluster::with_leader().await;
+    // A learner that is known and gone: the replacement by it waits.
+    let new = cluster.add_blank().await;
+    cluster.change(third, MemberChange::AddLearner(cluster.learner(new))).await;
+    cluster.stop(new).await;
+    let replace = MemberChange::Replace {
+        old: cluster.members[old].id,
+        new: cluster.learner(new),
+    };
+    let short_deadline = Instant::now() + Duration::from_millis(300);
+    let result = cluster.group(third).change_members(replace.clone(), short_deadline).await;
+    assert!(
+        matches!(&result, Err(MembershipError::StillRunning(progress)) if progress.contains("replacing")),
+        "{result:?}"
+    );
+    let running = cluster.group(leader).running_change().unwrap();
+    assert_eq!(
+        (running.id, running.replaces),
+        (cluster.members[new].id, Some(cluster.members[old].id))
+    );
+
+    let remove = MemberChange::Remove {
+        id: cluster.members[third].id,
+    };
+    let result = cluster.group(third).change_members(remove, deadline()).await;
+    assert_refused(result, Refusal::OtherChange, &["replacing", "m4"]);
+    assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]), "never a fourth voter");
+
+    // A caller that waits is told when its new member is removed instead.
+    let waiting = cluster.group(third).clone();
+    let waiter = tokio::spawn(async move { waiting.change_members(replace, deadline()).await });
+    cluster
+        .change(
+            third,
+            MemberChange::Remove {
+                id: cluster.members[new].id,
+            },
+        )
+        .await;
+    match waiter.await.unwrap() {
+        Err(MembershipError::Refused {
+            refusal: Refusal::OtherChange | Refusal::Unreachable,
+            ..
+        }) => {}
+        other => panic!("{other:?}"),
+    }
+    assert_eq!(cluster.group(leader).running_change(), None);
+    assert_eq!(cluster.group(leader).status().members.len(), 3);
+}
+
+/// What a leader leaves behind that is lost between the two steps of a change.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_completes_an_abandoned_joint_configuration() {
+    use crate::raft::engine::types::{Member, Membership};
+    let (cluster, leader, [_, third]) = TestCluster::with_leader().await;
+    let remaining = [leader, third];
+    let nodes: BTreeMap<u64, Member> = cluster.addresses().iter().map(|member| (member.id, member.into())).collect();
+    let joint = Membership::new(vec![ids(&cluster, &[0, 1, 2]), ids(&cluster, &remaining)], nodes).unwrap();
+    let raft = &cluster.group(leader).parts.core.raft;
+    raft.append_membership(joint, openraft::EntryPayload::Blank, []).await.unwrap();
+    for idx in remaining {
+        wait_for_voters(&cluster, idx, &remaining).await;
+        let members = cluster.group(idx).status().members;
+        assert_eq!(members.len(), 2, "who is in neither configuration is forgotten");
+    }
+    cluster.put(leader, "k", "v").await;
+}

@@ -1,0 +1,73 @@
+//! Range deletes in a group: what is absent everywhere after the answer, and what the leaders remove later.
+
+use super::{
+    commands::put,
+    test_cluster::{TestCluster, deadline, get},
+};
+use crate::{
+    raft::Group,
+    state::{Command, Level, Response, TenantId, View, Write},
+};
+
+const TENANT: TenantId = TenantId(1);
+
+async fn wait_for_all(cluster: &TestCluster, what: &str, condition: impl Fn(&View) -> bool) {
+    for idx in cluster.running() {
+        let condition = |group: &Group| condition(&group.parts.core.views.latest());
+        cluster.wait_for(idx, what, condition).await;
+    }
+}
+
+/// What a linearizable read finds on each member that runs.
+async fn get_on_all(cluster: &TestCluster, key: &str) -> Vec<Option<String>> {
+    let mut found = Vec::new();
+    for idx in cluster.running() {
+        found.push(get(cluster.group(idx).read_barrier(deadline()).await.unwrap(), key).await);
+    }
+    found
+}
+
+/// The one thing that a range delete promises, also when the leader goes while records are removed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
+    let (mut cluster, leader, [follower, other]) = TestCluster::with_leader().await;
+    wait_for_all(&cluster, "at the newest level", |view| view.level() == Level::NEWEST).await;
+    let puts = (0..3_000).map(|n| put(&format!("a/{n:04}"), "old"));
+    let write = Write {
+        tenant: TENANT,
+        request: None,
+        checks: Vec::new(),
+        operations: puts.filter_map(|put| put.single_operation().cloned()).collect(),
+        all_or_nothing: true,
+        otherwise: None,
+        victims: Vec::new(),
+    };
+    cluster.group(leader).propose(Command::Write(write), deadline()).await.unwrap();
+    cluster.put(leader, "b", "kept").await;
+
+    let (tenant, prefix) = (TENANT, "a/".to_owned());
+    let result = cluster
+        .group(follower)
+        .propose(Command::DeleteRange { tenant, prefix }, deadline())
+        .await;
+    assert!(matches!(result, Ok(Response::RangeDeleted(_))), "{result:?}");
+    for key in ["a/0000", "a/1500", "a/2999"] {
+        assert_eq!(get_on_all(&cluster, key).await, [None, None, None], "{key}");
+    }
+    cluster.put(other, "a/2999", "new").await;
+
+    // The next leader goes on with the removal, and the old one follows when it is back.
+    cluster.stop(leader).await;
+    cluster.put(other, "a/1500", "new").await;
+    wait_for_all(&cluster, "rid of deleted records", |view| !view.hides_records(TENANT)).await;
+    cluster.start_ready(leader).await;
+    wait_for_all(&cluster, "rid of deleted records", |view| !view.hides_records(TENANT)).await;
+    for (key, expected) in [
+        ("a/0000", None),
+        ("a/1500", Some("new")),
+        ("a/2999", Some("new")),
+        ("b", Some("kept")),
+    ] {
+        assert_eq!(get_on_all(&cluster, key).await, vec![expected.map(str::to_owned); 3], "{key}");
+    }
+}

@@ -1,0 +1,149 @@
+//! A tenant has its rate once, however many members it asks.
+
+use std::time::Duration;
+
+use kvfleet_api::tenant::RateLimit;
+
+use super::{
+    commands::{put, put_tenant},
+    test_cluster::{TestCluster, deadline},
+};
+use crate::{
+    limits::rate::RateScope,
+    raft::{Barrier, ForwardCost, Group, ProposeError, ReadError},
+    state::{Command, Level, Response, TenantId},
+};
+
+const TENANT: TenantId = TenantId(1);
+const BURST: u64 = 60;
+const LOW_RATE: RateLimit = RateLimit {
+    requests_per_second: 10,
+    burst: BURST,
+    bytes_per_second: None,
+};
+
+/// A group whose tenant `t` has this rate, and its leader.
+async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
+    let (cluster, leader, _) = TestCluster::with_leader().await;
+    for idx in 0..3 {
+        let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
+        cluster.wait_for(idx, "at the level that counts", has_level).await;
+    }
+    let Command::PutTenant { name, mut config } = put_tenant("t", 2) else {
+        unreachable!()
+    };
+    config.limits.rate_limit = rate;
+    let result = cluster.group(0).propose(Command::PutTenant { name, config }, deadline()).await;
+    let Ok(Response::Tenant(status)) = result else {
+        panic!("{result:?}")
+    };
+    for idx in 0..3 {
+        cluster.group(idx).wait_revision(status.revision, deadline()).await.unwrap();
+    }
+    (cluster, leader)
+}
+
+/// What the data port does for a read, on any member: whether it is served.
+async fn read(group: &Group) -> bool {
+    if group.rates().try_acquire(TENANT, &LOW_RATE, RateScope::Leader).is_err() {
+        return false;
+    }
+    match group.read_barrier_for(Some(TENANT), Barrier::Quorum, deadline()).await {
+        Ok(_) => true,
+        Err(ReadError::RateLimited(_)) => false,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// The same for a write.
+async fn write(group: &Group) -> bool {
+    if group.rates().try_acquire(TENANT, &LOW_RATE, RateScope::Leader).is_err() {
+        return false;
+    }
+    match group.propose_with_cost(put("k", "v"), ForwardCost::request(2), deadline()).await {
+        Ok(_) => true,
+        Err(ProposeError::RateLimited(_)) => false,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// covers row 23
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rate_limit_is_shared_by_all_members() {
+    let (cluster, _) = cluster_with_limit(LOW_RATE).await;
+    let started = tokio::time::Instant::now();
+    let mut served = 0;
+    // Ten times the burst through every member, reads at once and writes one by one.
+    for round in 0..10 {
+        for idx in 0..3 {
+            let group = cluster.group(idx);
+            let reads = (0..BURST / 2).map(|_| read(group));
+            served += futures::future::join_all(reads).await.into_iter().filter(|served| *served).count() as u64;
+            for _ in 0..BURST / 2 {
+                served += u64::from(write(group).await);
+            }
+        }
+        let max_served = BURST + 10 * (started.elapsed().as_secs() + 1);
+        assert!(
+            (BURST..=max_served).contains(&served) || round == 0,
+            "{served} of at most {max_served}"
+        );
+    }
+}
+
+/// What a member has not refused, the leader refuses, and from then on the member does it by itself.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_learns_of_exhausted_limit_from_leader() {
+    let slowest = RateLimit {
+        requests_per_second: 1,
+        burst: 1_000,
+        bytes_per_second: None,
+    };
+    let (cluster, leader) = cluster_with_limit(slowest).await;
+    let [one, other] = [1, 2].map(|next| cluster.group((leader + next) % 3));
+    while cluster
+        .group(leader)
+        .rates()
+        .try_acquire(TENANT, &slowest, RateScope::Leader)
+        .is_ok()
+    {}
+    let remaining = |group: &Group| group.rates().status(TENANT, &slowest, RateScope::Leader).requests.remaining;
+    assert_eq!((remaining(one), remaining(other)), (1_000, 1_000));
+    let refused = async {
+        while !matches!(
+            one.read_barrier_for(Some(TENANT), Barrier::Lease, deadline()).await,
+            Err(ReadError::RateLimited(_))
+        ) {}
+        while !matches!(
+            other.propose_with_cost(put("k", "v"), ForwardCost::request(2), deadline()).await,
+            Err(ProposeError::RateLimited(_))
+        ) {}
+    };
+    tokio::time::timeout(Duration::from_secs(30), refused).await.unwrap();
+    assert!(remaining(one) < 30 && remaining(other) < 30);
+    // A part of a request that was counted is never refused for the rate, and neither is another tenant.
+    one.read_barrier(deadline()).await.unwrap();
+    one.propose_with_cost(put("k", "v"), ForwardCost::part(2), deadline())
+        .await
+        .unwrap();
+    one.read_barrier_for(Some(TenantId(2)), Barrier::Quorum, deadline()).await.unwrap();
+}
+
+/// The leader hears with the next read what the ones before have brought.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bytes_read_on_followers_count_at_the_leader() {
+    let bytes = RateLimit {
+        bytes_per_second: Some(1 << 20),
+        ..RateLimit::HIGHEST
+    };
+    let (cluster, leader) = cluster_with_limit(bytes).await;
+    let [one, other] = [1, 2].map(|next| cluster.group((leader + next) % 3));
+    for group in [one, other] {
+        group.rates().try_acquire(TENANT, &bytes, RateScope::Leader).unwrap();
+        group.read_barrier_for(Some(TENANT), Barrier::Quorum, deadline()).await.unwrap();
+    }
+    one.charge_bytes(TENANT, RateScope::Leader, 0, 1 << 30);
+    assert!(one.read_barrier_for(Some(TENANT), Barrier::Quorum, deadline()).await.is_err());
+    let refused = other.read_barrier_for(Some(TENANT), Barrier::Quorum, deadline()).await;
+    assert!(matches!(refused, Err(ReadError::RateLimited(throttled)) if throttled.retry_after > Duration::from_secs(5)));
+}

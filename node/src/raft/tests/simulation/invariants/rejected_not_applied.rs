@@ -1,0 +1,22 @@
+//! A write that a client was told was not applied is in no log.
+
+use super::{
+    super::history::{History, OpResult, Request},
+    Replay,
+};
+use crate::state::Operation;
+
+pub(super) fn check(replay: &Replay, history: &History) -> Result<(), String> {
+    for operation in history.iter() {
+        let (Request::Write(command), Some((_, result @ OpResult::Rejected(error)))) = (&operation.request, &operation.completed) else {
+            continue;
+        };
+        let is_put = matches!(command.single_operation(), Some(Operation::Put(_)));
+        if is_put && !result.is_unknown() && replay.steps_with(command).next().is_some() {
+            return Err(format!(
+                "refusals untouched: a client was told {error:?} and {command:?} was applied"
+            ));
+        }
+    }
+    Ok(())
+}

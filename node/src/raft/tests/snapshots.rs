@@ -1,0 +1,223 @@
+//! Members that the log can no longer bring up to date.
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use super::{
+    commands::put,
+    test_cluster::{TIMEOUT, TestCluster, deadline, open_store},
+    workload::all_acknowledged,
+};
+use crate::{
+    raft::{Group, MemberChange},
+    state::{TenantId, keys},
+    storage::{Keyspace, RowWrite, Store as _},
+};
+
+/// Makes the state durable and drops the whole log behind it, as time and load do.
+pub(super) async fn purge(group: &Group) -> u64 {
+    group.parts.log_purger.flush().await.unwrap();
+    let raft = &group.parts.core.raft;
+    let index = raft.metrics().borrow_watched().snapshot.unwrap().index;
+    raft.trigger().purge_log(index).await.unwrap();
+    let waiting = raft.wait(Some(TIMEOUT));
+    let purged = waiting.metrics(|now| now.purged.is_some_and(|purged| purged.index >= index), "purged");
+    purged.await.unwrap();
+    index
+}
+
+/// Waits until a member has applied this entry.
+async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
+    cluster
+        .wait_for(idx, "caught up", |group| group.status().applied_index >= index)
+        .await;
+}
+
+/// covers rows 62, 67
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let mut written = cluster.put_many(50).await;
+    cluster.stop(offline).await;
+    for n in 0..200 {
+        // Large enough for many frames.
+        let (key, value) = (format!("missed/{n}"), format!("{n}").repeat(20_000));
+        cluster.put(leader, &key, &value).await;
+        written.insert(key, value);
+    }
+    let purged = purge(cluster.group(leader)).await;
+
+    // Writers go on while the snapshot is sent.
+    let writer = cluster.spawn_writers(&[leader], "meanwhile");
+    cluster.start(offline).await;
+    let behind = cluster.group(offline).status().applied_index.unwrap_or(0);
+    assert!(behind < purged, "it has to need a snapshot");
+    wait_applied(&cluster, offline, Some(purged)).await;
+    let writes = writer.finish().await;
+    let slowest = writes[0].iter().map(|write| write.finished - write.started).max();
+    eprintln!("{} writes meanwhile, the slowest took {slowest:?}", writes[0].len());
+    assert_eq!(cluster.group(leader).snapshot_counters().sent, 1, "one snapshot was sent");
+    assert_eq!(cluster.group(offline).snapshot_counters().received, 1, "and received");
+    written.extend(all_acknowledged(writes));
+    cluster.assert_contains(&written).await;
+
+    // It is whole after a restart, too, and leads if need be.
+    cluster.stop(offline).await;
+    cluster.start_ready(offline).await;
+    cluster.stop(leader).await;
+    cluster.assert_contains(&written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn purge_and_restart_lose_no_data() {
+    let mut cluster = TestCluster::formed(1).await;
+    let mut written = cluster.put_many(60).await;
+    for n in 60..100 {
+        let (key, value) = (format!("k{}", n % 60), format!("v{n}"));
+        cluster.put(0, &key, &value).await;
+        written.insert(key, value);
+        if n == 70 {
+            purge(cluster.group(0)).await;
+        }
+    }
+    cluster.stop(0).await;
+    cluster.start_ready(0).await;
+    cluster.assert_contains(&written).await;
+    let metrics = cluster.group(0).parts.core.raft.metrics();
+    assert!(metrics.borrow_watched().purged.is_some(), "the log starts behind the cut");
+    cluster.put(0, "and", "on").await;
+}
+
+/// covers row 102
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn all_members_have_identical_state() {
+    let cluster = TestCluster::formed(3).await;
+    let write = |group: Group, idx| async move {
+        for n in 0..300 {
+            let key = format!("k{}", (n * 7919 + idx) % 97);
+            let _ = group.propose(put(&key, &format!("{idx}/{n}")), deadline()).await.unwrap();
+        }
+    };
+    cluster.run_clients(3, write).await;
+    let last = cluster.group(0).parts.core.raft.metrics().borrow_watched().last_log_index;
+    let mut digests = Vec::new();
+    for idx in 0..3 {
+        wait_applied(&cluster, idx, last).await;
+        let parts = &cluster.group(idx).parts;
+        parts.digests.compare_once().await;
+        assert_eq!(cluster.group(idx).damage(), None);
+        let (view, origin) = (parts.core.views.latest(), parts.transfers.origin);
+        let digest = tokio::task::spawn_blocking(move || {
+            view.scrub().unwrap();
+            (view.applied(), view.digest(), view.full_digest(origin).unwrap())
+        });
+        digests.push(digest.await.unwrap());
+    }
+    assert_eq!(digests[0], digests[1]);
+    assert_eq!(digests[0], digests[2]);
+}
+
+/// covers row 67
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn new_member_gets_a_snapshot() {
+    let (mut cluster, leader, _) = TestCluster::with_leader().await;
+    let written = cluster.put_many(100).await;
+    let purged = purge(cluster.group(leader)).await;
+    let joiner = cluster.add_blank().await;
+    cluster.change(leader, MemberChange::AddLearner(cluster.learner(joiner))).await;
+    wait_applied(&cluster, joiner, Some(purged)).await;
+    // The snapshot is counted after it was installed.
+    cluster
+        .wait_for(joiner, "counting its snapshot", |group| group.snapshot_counters().received == 1)
+        .await;
+    let id = cluster.members[joiner].id;
+    cluster.change(leader, MemberChange::Promote { id }).await;
+    cluster.wait_ready(joiner).await;
+    cluster.assert_contains(&written).await;
+}
+
+/// Changes the last byte of a row behind the back of a member, which is stopped for it.
+async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: Vec<u8>) {
+    assert_eq!(cluster.get(idx, "k").await.as_deref(), Some("value"), "it has the row");
+    cluster.stop(idx).await;
+    let mut store = open_store(&cluster.home(idx).join("sm"));
+    let mut value = store.reader().get(keyspace, &key).unwrap().unwrap().to_vec();
+    *value.last_mut().unwrap() ^= 1;
+    let write = RowWrite {
+        keyspace,
+        key,
+        value: Some(value.into()),
+    };
+    store.write(vec![write]).unwrap();
+    store.persist().unwrap();
+    drop(store);
+    cluster.start_ready(idx).await;
+}
+
+/// covers rows 64, 111
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn scrub_detects_corrupt_row_and_stops_member() {
+    let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
+    cluster.put(0, "k", "value").await;
+    damage(&mut cluster, damaged, Keyspace::Records, keys::record(TenantId(1), "k")).await;
+    let group = cluster.group(damaged).clone();
+    group.scrub().await;
+    let reason = group.damage().unwrap();
+    assert!(reason.contains("the disk has changed them"), "{reason}");
+    assert!(group.failed().await.contains(&reason));
+    assert!(!group.is_ready(), "no client is sent to it");
+    assert!(group.local_read().is_err(), "and it answers no client");
+    for healthy in (0..3).filter(|idx| *idx != damaged) {
+        cluster.group(healthy).scrub().await;
+        assert_eq!(cluster.group(healthy).damage(), None);
+    }
+}
+
+/// covers rows 64, 111
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn member_with_minority_digest_stops() {
+    let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
+    cluster.put(0, "k", "value").await;
+    // The record and what is kept of it agree, so only others can tell.
+    damage(&mut cluster, damaged, Keyspace::Meta, keys::DIGEST.to_vec()).await;
+    let last = cluster.group(damaged).parts.core.raft.metrics().borrow_watched().last_log_index;
+    for idx in 0..3 {
+        wait_applied(&cluster, idx, last).await;
+    }
+    for idx in 0..3 {
+        cluster.group(idx).parts.digests.compare_once().await;
+    }
+    let reason = cluster.group(damaged).damage().unwrap();
+    assert!(reason.contains("another digest than that of most voters"), "{reason}");
+    for healthy in (0..3).filter(|idx| *idx != damaged) {
+        assert_eq!(cluster.group(healthy).damage(), None, "two of three are not outvoted by one");
+    }
+}
+
+/// A member whose rows are damaged sends them to no other.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn damaged_state_is_not_sent_in_a_snapshot() {
+    let mut cluster = TestCluster::formed(1).await;
+    cluster.put(0, "k", "value").await;
+    damage(&mut cluster, 0, Keyspace::Records, keys::record(TenantId(1), "k")).await;
+    purge(cluster.group(0)).await;
+    let joiner = cluster.add_blank().await;
+    let leader = cluster.group(0).clone();
+    let change = MemberChange::AddLearner(cluster.learner(joiner));
+    let change = tokio::spawn(async move { leader.change_members(change, deadline()).await });
+    assert!(cluster.group(0).failed().await.contains("a snapshot cannot be made"));
+    change.abort();
+    assert_eq!(cluster.group(joiner).snapshot_counters().received, 0);
+    assert_eq!(cluster.group(joiner).parts.core.views.latest().applied(), None);
+}
+
+/// The purge point is where the state machine is durable: a state machine that lacks what was dropped is refused.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_state_machine_fails_startup() {
+    let mut cluster = TestCluster::formed(1).await;
+    cluster.put(0, "k", "value").await;
+    purge(cluster.group(0)).await;
+    cluster.stop(0).await;
+    std::fs::remove_dir_all(cluster.home(0).join("sm")).unwrap();
+    let error = cluster.try_start(0).await.unwrap_err().to_string();
+    assert!(error.contains("replace this member"), "{error}");
+}

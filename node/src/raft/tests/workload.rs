@@ -1,0 +1,129 @@
+//! Clients that do one thing again and again until they are told to stop.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use futures::future::join_all;
+use tokio::{sync::watch, task::JoinHandle, time::Instant};
+
+use super::{
+    commands::put,
+    test_cluster::{TestCluster, deadline, is_put, is_unknown},
+};
+use crate::{raft::ProposeError, state::Response};
+
+pub(super) struct Workload<T> {
+    stop: watch::Sender<bool>,
+    clients: Vec<JoinHandle<Vec<T>>>,
+    /// How often each has done it.
+    counts: Vec<Arc<AtomicUsize>>,
+}
+
+impl<T: Send + 'static> Workload<T> {
+    /// A client for each of `on`: it does `act` with that, and with the number of the turn.
+    pub(super) fn start<C, F>(targets: impl IntoIterator<Item = C>, operation: impl Fn(C, usize) -> F + Clone + Send + 'static) -> Self
+    where
+        C: Clone + Send + 'static,
+        F: Future<Output = T> + Send + 'static,
+    {
+        let (stop, stopped) = watch::channel(false);
+        let (mut clients, mut counts) = (Vec::new(), Vec::new());
+        for targets in targets {
+            let (operation, stopped, count) = (operation.clone(), stopped.clone(), Arc::new(AtomicUsize::new(0)));
+            counts.push(Arc::clone(&count));
+            clients.push(tokio::spawn(async move {
+                let mut results = Vec::new();
+                while !*stopped.borrow() {
+                    let next = operation(targets.clone(), results.len()).await;
+                    results.push(next);
+                    count.store(results.len(), Ordering::Relaxed);
+                }
+                results
+            }));
+        }
+        Workload { stop, clients, counts }
+    }
+
+    /// Waits until each client has done it so many times more.
+    pub(super) async fn wait_for_more(&self, times: usize) {
+        for count in &self.counts {
+            let (target, limit) = (count.load(Ordering::Relaxed) + times, deadline());
+            while count.load(Ordering::Relaxed) < target {
+                assert!(Instant::now() < limit, "a client waits without an end");
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        }
+    }
+
+    /// What each client has had, in order.
+    pub(super) async fn finish(self) -> Vec<Vec<T>> {
+        self.stop.send_replace(true);
+        join_all(self.clients).await.into_iter().map(Result::unwrap).collect()
+    }
+}
+
+/// A write that was tried.
+pub(super) struct WriteAttempt {
+    key: String,
+    value: String,
+    pub(super) started: Instant,
+    pub(super) finished: Instant,
+    pub(super) result: Result<Response, ProposeError>,
+}
+
+impl WriteAttempt {
+    /// The revision that it took, if it was acknowledged.
+    pub(super) fn revision(&self) -> Option<u64> {
+        self.result.as_ref().ok()?.single_result()?.revision()
+    }
+}
+
+impl TestCluster {
+    /// Writes through these members, one write after the other through each, and every one to a key of its own.
+    pub(super) fn spawn_writers(&self, members: &[usize], name: &str) -> Workload<WriteAttempt> {
+        let writers = members.iter().enumerate();
+        let writers = writers.map(|(number, idx)| (format!("{name}{number}"), self.group(*idx).clone()));
+        Workload::start(writers, |(name, group), number| async move {
+            let (key, value, started) = (format!("{name}/{number}"), format!("v{number}"), Instant::now());
+            let result = group.propose(put(&key, &value), deadline()).await;
+            WriteAttempt {
+                key,
+                value,
+                started,
+                finished: Instant::now(),
+                result,
+            }
+        })
+    }
+}
+
+/// What was acknowledged. Of every other write it is not known whether it took effect.
+pub(super) fn acknowledged(writers: Vec<Vec<WriteAttempt>>) -> BTreeMap<String, String> {
+    let mut written = BTreeMap::new();
+    for writes in writers {
+        let before = written.len();
+        for WriteAttempt { key, value, result, .. } in writes {
+            if is_put(&result) {
+                written.insert(key, value);
+            } else {
+                assert!(result.as_ref().is_err_and(is_unknown), "{key}: {result:?}");
+            }
+        }
+        assert!(written.len() > before);
+    }
+    written
+}
+
+/// The same where no write may fail.
+pub(super) fn all_acknowledged(writers: Vec<Vec<WriteAttempt>>) -> BTreeMap<String, String> {
+    for WriteAttempt { key, result, .. } in writers.iter().flatten() {
+        assert!(is_put(result), "{key}: {result:?}");
+    }
+    acknowledged(writers)
+}

@@ -1,0 +1,135 @@
+//! Requests in a draft that are remembered: for each a row that has its answer, and one that says until when, so that they go in the order of
+//! their time. In: the id of a request, and bytes. Out: rows, in the digest and the tenant's counters too. Absent: what the bytes say
+//! (`request_id`).
+
+use bytes::Bytes;
+
+use super::Batch;
+use crate::state::codec::fields;
+use crate::state::keys;
+use crate::state::maintenance::WorkLimit;
+use crate::state::tenants::TenantId;
+use crate::storage::{Keyspace, StoreError};
+
+/// What was removed.
+#[derive(Default)]
+pub(crate) struct ReapedRequests {
+    pub(crate) rows: u32,
+    pub(crate) bytes: u64,
+    /// The next one of the tenant; none when there is none.
+    pub(crate) next: Option<u128>,
+}
+
+/// A request that is to be forgotten.
+struct RequestRow {
+    tenant: TenantId,
+    id: u128,
+    row: Bytes,
+}
+
+impl Batch {
+    /// The row of a request.
+    pub(crate) fn request(&mut self, tenant: TenantId, id: u128) -> Result<Option<Bytes>, StoreError> {
+        let row = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))?;
+        self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
+        Ok(row)
+    }
+
+    /// Remembers a request until this moment. One of the same id whose time is over goes.
+    pub(crate) fn put_request(&mut self, tenant: TenantId, id: u128, expires_ms: u64, payload: Bytes) -> Result<(), StoreError> {
+        if let Some(row) = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))? {
+            self.remove_request(&RequestRow { tenant, id, row })?;
+        }
+        let row = fields::encode(&(expires_ms, payload));
+        self.touch(2, row.len() as u64);
+        self.change_usage(tenant, |usage| usage.request_bytes += charge(&row));
+        self.replace_request_row(keys::request(tenant, id), None, Some(row));
+        self.replace_request_row(keys::request_expiry(expires_ms, tenant, id), None, Some(Bytes::new()));
+        let first = self.tables.request_expiry_ms.map_or(expires_ms, |first| first.min(expires_ms));
+        self.tables.request_expiry_ms = Some(first);
+        Ok(())
+    }
+
+    /// Removes requests whose time is over, the oldest first.
+    pub(crate) fn reap_requests(&mut self, now_ms: u64, limit: WorkLimit) -> Result<ReapedRequests, StoreError> {
+        let mut reaped = ReapedRequests::default();
+        let Some(first_ms) = self.tables.request_expiry_ms else {
+            return Ok(reaped);
+        };
+        let (mut requests, mut next_ms) = (Vec::new(), None);
+        for row in self.rows.range(Keyspace::Requests, keys::request_expiries(first_ms)) {
+            let (expires_ms, tenant, id) = keys::parse_request_expiry(&row?.0)?;
+            if expires_ms > now_ms || requests.len() >= limit.rows as usize || reaped.bytes >= limit.bytes {
+                next_ms = Some(expires_ms);
+                break;
+            }
+            let row = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))?;
+            let row = row.ok_or_else(|| StoreError::damaged(Keyspace::Requests, "a request is missing whose end is there"))?;
+            reaped.bytes += row.len() as u64;
+            requests.push(RequestRow { tenant, id, row });
+        }
+        reaped.rows = self.remove_requests(&requests, reaped.bytes)?;
+        self.tables.request_expiry_ms = next_ms;
+        Ok(reaped)
+    }
+
+    /// Removes requests of a deleted tenant, from this one on.
+    pub(crate) fn reap_tenant_requests(&mut self, tenant: TenantId, from: u128, limit: WorkLimit) -> Result<ReapedRequests, StoreError> {
+        let mut reaped = ReapedRequests::default();
+        let mut requests = Vec::new();
+        for row in self.rows.range(Keyspace::Requests, keys::requests_of(tenant, from)) {
+            let (key, row) = row?;
+            let id = keys::parse_request(&key)?;
+            if requests.len() >= limit.rows as usize || reaped.bytes >= limit.bytes {
+                reaped.next = Some(id);
+                break;
+            }
+            reaped.bytes += row.len() as u64;
+            requests.push(RequestRow { tenant, id, row });
+        }
+        reaped.rows = self.remove_requests(&requests, reaped.bytes)?;
+        Ok(reaped)
+    }
+
+    fn remove_requests(&mut self, requests: &[RequestRow], bytes: u64) -> Result<u32, StoreError> {
+        self.touch(requests.len(), bytes);
+        for request in requests {
+            self.remove_request(request)?;
+        }
+        Ok(u32::try_from(requests.len()).unwrap_or(u32::MAX))
+    }
+
+    fn remove_request(&mut self, RequestRow { tenant, id, row }: &RequestRow) -> Result<(), StoreError> {
+        let (expires_ms, _) = decode(row)?;
+        self.replace_request_row(keys::request(*tenant, *id), Some(row), None);
+        self.replace_request_row(keys::request_expiry(expires_ms, *tenant, *id), Some(&Bytes::new()), None);
+        // A deleted tenant has no counters any more.
+        if self.tables.tenants.by_id(*tenant).is_some() {
+            self.change_usage(*tenant, |usage| {
+                usage.request_bytes = usage.request_bytes.saturating_sub(charge(row))
+            });
+        }
+        Ok(())
+    }
+
+    fn replace_request_row(&mut self, key: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {
+        self.tables.digest.replace(Keyspace::Requests, &key, old, new.as_ref());
+        self.rows.change(Keyspace::Requests, key, new);
+    }
+}
+
+/// What is remembered of a request, if its time is not over.
+pub(crate) fn unexpired_payload(row: &Bytes, now_ms: u64) -> Result<Option<Bytes>, StoreError> {
+    let (expires_ms, payload) = decode(row)?;
+    Ok(Some(payload).filter(|_| expires_ms > now_ms))
+}
+
+/// Until when a request is remembered, and what.
+fn decode(row: &Bytes) -> Result<(u64, Bytes), StoreError> {
+    fields::decode("a remembered request", row).map_err(|error| StoreError::damaged(Keyspace::Requests, error))
+}
+
+/// What both rows take on disk.
+fn charge(row: &Bytes) -> u64 {
+    row.len() as u64 + keys::REQUEST_KEY_BYTES
+}

@@ -1,0 +1,89 @@
+//! Tombstones in a draft: their rows, their bytes on the tenant's counters, and the digest, together. In: timestamps of records that go. Out:
+//! rows. Absent: when a record leaves one (`records`, `operation::place`).
+
+use bytes::Bytes;
+
+use super::Batch;
+use crate::state::codec::fields;
+use crate::state::keys;
+use crate::state::refusal::Refusal;
+use crate::state::tenants::Tenant;
+use crate::state::tenants::TenantId;
+use crate::state::tombstone::Tombstone;
+use crate::state::tombstone::charge;
+use crate::state::tombstone::hard_limit;
+use crate::storage::Keyspace;
+use crate::storage::StoreError;
+
+impl Batch {
+    /// The tombstone of a key. For a tenant without any, nothing is read.
+    pub(crate) fn tombstone(&mut self, tenant: TenantId, key: &str) -> Result<Option<Tombstone>, StoreError> {
+        if self.usage(tenant).tombstones == 0 {
+            return Ok(None);
+        }
+        let row = self.rows.get(Keyspace::Tombstones, &keys::tombstone(tenant, key))?;
+        self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
+        let decoded = row.map(|row| fields::decode("a tombstone", &row)).transpose();
+        decoded.map_err(|error| StoreError::damaged(Keyspace::Tombstones, error))
+    }
+
+    /// Whether the tenant may leave one more. Asked before the deletion changes anything.
+    pub(crate) fn check_tombstones(&self, tenant: &Tenant) -> Result<(), Refusal> {
+        let limit = hard_limit(&tenant.config.limits);
+        if self.usage(tenant.id).tombstones >= limit {
+            return Err(Refusal::TooManyTombstones { limit });
+        }
+        Ok(())
+    }
+
+    /// The timestamp that a record leaves whose end cannot be refused: none when its tenant may leave no more. The oldest tombstones are on
+    /// their way out then, and the next records leave theirs again.
+    pub(super) fn tombstone_timestamp(&self, tenant: TenantId, timestamp_ms: Option<u64>) -> Option<u64> {
+        let tenant = self.tables.tenants.by_id(tenant)?;
+        timestamp_ms.filter(|_| self.check_tombstones(tenant).is_ok())
+    }
+
+    /// Leaves a tombstone in the place of `old`, which is what [`Batch::tombstone`] answered.
+    pub(crate) fn put_tombstone(&mut self, tenant: TenantId, key: &str, old: Option<&Tombstone>, timestamp_ms: u64) {
+        let since_ms = self.tables.clock_ms;
+        let new = Tombstone { timestamp_ms, since_ms };
+        self.replace_tombstone(tenant, key, old, Some(&new));
+    }
+
+    /// A tombstone goes: there is a record in its place, or it is old.
+    pub(crate) fn remove_tombstone(&mut self, tenant: TenantId, key: &str, old: &Tombstone) {
+        self.replace_tombstone(tenant, key, Some(old), None);
+    }
+
+    fn replace_tombstone(&mut self, tenant: TenantId, key: &str, old: Option<&Tombstone>, new: Option<&Tombstone>) {
+        if let Some(old) = old {
+            self.change_tombstone_row(keys::tombstone_by_age(tenant, old.since_ms, key), Some(Bytes::new()), None);
+        }
+        if let Some(new) = new {
+            self.change_tombstone_row(keys::tombstone_by_age(tenant, new.since_ms, key), None, Some(Bytes::new()));
+        }
+        self.change_tombstone_row(keys::tombstone(tenant, key), old.map(fields::encode), new.map(fields::encode));
+        let bytes = charge(key);
+        let bytes_if = |present: bool| if present { bytes } else { 0 };
+        self.change_usage(tenant, |usage| {
+            if let Some(new) = new.filter(|_| usage.tombstones == 0) {
+                usage.tombstones_from_ms = new.since_ms;
+            }
+            usage.tombstones = usage
+                .tombstones
+                .saturating_add(bytes_if(new.is_some()))
+                .saturating_sub(bytes_if(old.is_some()));
+        });
+    }
+
+    fn change_tombstone_row(&mut self, row: Vec<u8>, old: Option<Bytes>, new: Option<Bytes>) {
+        self.touch(1, row.len() as u64);
+        self.tables.digest.replace(Keyspace::Tombstones, &row, old.as_ref(), new.as_ref());
+        self.rows.change(Keyspace::Tombstones, row, new);
+    }
+
+    /// No tombstone of the tenant is kept since before this moment.
+    pub(crate) fn advance_tombstones(&mut self, tenant: TenantId, from_ms: u64) {
+        self.change_usage(tenant, |usage| usage.tombstones_from_ms = usage.tombstones_from_ms.max(from_ms));
+    }
+}

@@ -1,0 +1,74 @@
+//! Removes expired records. Each command begins where the last one stopped, because an LSM tree walks the tombstones of all rows that were
+//! deleted before. A header is read once, for its hash, and one at a time; a large value is not read.
+
+use crate::{
+    state::{batch::Batch, keys, maintenance::WorkLimit, meta::decode_number, response::Response, tenants::TenantId},
+    storage::{Keyspace, StoreError},
+};
+
+/// Deletes expired records, earliest first. Each takes a revision, except those of deleted tenants.
+pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<Response, StoreError> {
+    let range = keys::ttl_until(batch.tables.ttl_cursor.clone(), now_ms);
+    let (mut due, mut more) = (Vec::new(), false);
+    for row in batch.rows.range(Keyspace::Ttl, range) {
+        if due.len() >= limit.rows as usize {
+            more = true;
+            break;
+        }
+        let (row, value) = row?;
+        let revision = decode_number(&value).map_err(|error| StoreError::damaged(Keyspace::Ttl, error))?;
+        due.push((row.to_vec(), revision));
+    }
+    batch.touch(due.len(), 0);
+    let (mut removed, mut bytes) = (0, 0);
+    let mut last = None;
+    for (row, revision) in due {
+        if bytes >= limit.bytes {
+            more = true;
+            break;
+        }
+        let (_, tenant, key) = keys::parse_ttl(&row)?;
+        let Some(record) = batch.raw_record(tenant, key)?.filter(|record| record.revision == revision) else {
+            // The row of keyspace `ttl` goes with its record in every other place, so this one has been lost on disk.
+            let reason = "it names a revision that its record does not have";
+            return Err(StoreError::damaged(Keyspace::Ttl, reason));
+        };
+        bytes += record.bytes();
+        batch.expire_record(tenant, key, &record);
+        last = Some(row);
+        removed += 1;
+    }
+    if !more {
+        batch.mark_all_swept();
+    } else if let Some(last) = last {
+        batch.set_ttl_cursor(last);
+    }
+    Ok(Response::Swept { removed, more })
+}
+
+/// Deletes those of a tenant's records that are expired. Each takes a revision.
+pub(crate) fn sweep_tenant(
+    batch: &mut Batch,
+    now_ms: u64,
+    tenant: TenantId,
+    keys: Vec<String>,
+    max_bytes: u64,
+) -> Result<Response, StoreError> {
+    let (mut removed, mut bytes) = (0, 0);
+    // The rows of a deleted tenant are left to `Reap`.
+    if batch.tables.tenants.by_id(tenant).is_none() {
+        return Ok(Response::Swept { removed, more: false });
+    }
+    for key in keys {
+        if bytes >= max_bytes {
+            return Ok(Response::Swept { removed, more: true });
+        }
+        let Some(record) = batch.raw_record(tenant, &key)? else { continue };
+        bytes += record.bytes();
+        if record.is_expired(now_ms) {
+            batch.expire_record(tenant, &key, &record);
+            removed += 1;
+        }
+    }
+    Ok(Response::Swept { removed, more: false })
+}

@@ -1,0 +1,22 @@
+//! Raises the feature level.
+
+use crate::state::batch::Batch;
+use crate::state::keys;
+use crate::state::level::Level;
+use crate::state::meta::encode_number;
+use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::response::Response;
+
+/// By one, or not at all. A program that does not know the level must not go on: what follows in the log may be what it cannot read.
+pub(crate) fn raise(batch: &mut Batch, level: Level) -> Result<Response, ApplyError> {
+    let current = batch.tables.level;
+    if level <= current {
+        return Ok(Response::Level(current));
+    }
+    if level > current.next() {
+        return Err(Refusal::LevelSkipped { level: current }.into());
+    }
+    batch.tables.level = batch.tables.max_level.ensure_supports(level)?;
+    batch.put_meta(keys::LEVEL, encode_number(level.0.into()));
+    Ok(Response::Level(level))
+}

@@ -1,0 +1,75 @@
+//! Removes what no reader sees any more: the elements of lists that are gone, requests that were remembered long enough, and the rows of
+//! deleted tenants. Each command begins where the last one stopped. A header is read once, for its hash, and one at a time; a large value is
+//! not read.
+
+use crate::{
+    state::{batch::Batch, keys, maintenance::WorkLimit, response::Response, tenants::TenantId},
+    storage::{Keyspace, StoreError},
+};
+
+/// Deletes elements of lists that are gone, then old requests, then rows of deleted tenants, oldest first. They take no revision: no reader sees them go.
+pub(crate) fn reap(batch: &mut Batch, limit: WorkLimit) -> Result<Response, StoreError> {
+    let elements = batch.reap_elements(limit.rows)?;
+    let rows = limit.rows.saturating_sub(elements);
+    let requests = batch.reap_requests(batch.tables.clock_ms, WorkLimit { rows, ..limit })?;
+    let (mut removed, mut bytes, mut tombstones) = (elements + requests.rows, requests.bytes, 0);
+    // A tenant without rows counts as one, so that many of them are no unbounded work either.
+    while removed + tombstones < limit.rows
+        && bytes < limit.bytes
+        && let Some((tenant, from)) = batch.tables.tenants.first_tombstone()
+    {
+        let remaining = WorkLimit {
+            rows: limit.rows - removed,
+            bytes: limit.bytes - bytes,
+        };
+        let (rows, read_bytes, next) = reap_tenant(batch, tenant, from, remaining)?;
+        removed += rows;
+        bytes += read_bytes;
+        tombstones += 1;
+        batch.set_tenant_tombstone(tenant, next);
+    }
+    Ok(Response::Swept {
+        removed,
+        more: batch.tables.reap_due(),
+    })
+}
+
+/// Reaps as release 0.1.0 did: only records count against the limit, and a deleted tenant's row names exactly its next record. That row
+/// is part of the digest.
+pub(crate) fn reap_legacy(batch: &mut Batch, limit: u32) -> Result<Response, StoreError> {
+    let mut removed = 0;
+    while let Some((tenant, from)) = batch.tables.tenants.first_tombstone() {
+        let remaining = WorkLimit {
+            rows: limit - removed,
+            bytes: u64::MAX,
+        };
+        removed += batch.reap_records(tenant, from.clone(), remaining)?.rows;
+        let next = batch.rows.range(Keyspace::Records, keys::records_of(tenant, from)).next();
+        let next = next.transpose()?.map(|(key, _)| key.to_vec());
+        let has_more = next.is_some();
+        batch.set_tenant_tombstone(tenant, next);
+        if has_more {
+            break;
+        }
+    }
+    Ok(Response::Swept {
+        removed,
+        more: batch.tables.reap_due(),
+    })
+}
+
+/// A tenant's records go first, then its requests. Answers rows, bytes, and where the next row may be.
+fn reap_tenant(batch: &mut Batch, tenant: TenantId, from: Vec<u8>, limit: WorkLimit) -> Result<(u32, u64, Option<Vec<u8>>), StoreError> {
+    let request = keys::request_of_tombstone(&from).unwrap_or(0);
+    let records = batch.reap_records(tenant, from, limit)?;
+    if records.next.is_some() {
+        return Ok((records.rows, records.bytes, records.next));
+    }
+    let remaining = WorkLimit {
+        rows: limit.rows.saturating_sub(records.rows),
+        bytes: limit.bytes.saturating_sub(records.bytes),
+    };
+    let requests = batch.reap_tenant_requests(tenant, request, remaining)?;
+    let next = requests.next.map(|next| keys::tombstone_at_request(tenant, next));
+    Ok((records.rows + requests.rows, records.bytes + requests.bytes, next))
+}

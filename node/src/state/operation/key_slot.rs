@@ -1,0 +1,248 @@
+//! The place of a key: what an operation finds there, and the one way in which a record comes to be written.
+
+use bytes::Bytes;
+
+use super::checks::{self, Condition, ReplacedRow, Ttl};
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::list::{List, ListEdit, ListEnd};
+use crate::state::op_time::OpTime;
+use crate::state::record::{Header, Kind, Record, StoredHeader, ValueLocation, charge};
+use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::tenants::Tenant;
+use crate::state::tombstone::Tombstone;
+
+/// A record that was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PutResult {
+    /// Its revision.
+    pub revision: u64,
+    /// Whether it was absent before.
+    pub created: bool,
+    /// When it expires, Unix milliseconds.
+    pub expires_at_ms: Option<u64>,
+}
+
+message!(PutResult {
+    1 = revision,
+    2 = created,
+    3 = expires_at_ms,
+});
+
+/// What lies at a key. An expired record is absent, and its row is still there.
+pub(super) struct KeySlot<'t> {
+    tenant: &'t Tenant,
+    key: String,
+    time: OpTime,
+    stored: Option<StoredHeader>,
+    /// Of a key without a record.
+    tombstone: Option<Tombstone>,
+}
+
+/// Kind, `Content-Type` and metadata.
+type Attrs = (Kind, Option<String>, Vec<(String, String)>);
+
+/// What a record is to be.
+pub(super) struct Content {
+    pub(super) value: Bytes,
+    pub(super) kind: Kind,
+    pub(super) content_type: Option<String>,
+    pub(super) metadata: Vec<(String, String)>,
+}
+
+impl<'t> KeySlot<'t> {
+    /// Looks there.
+    pub(super) fn load(batch: &mut Batch, time: OpTime, tenant: &'t Tenant, key: String) -> Result<Self, ApplyError> {
+        let stored = batch.record(tenant.id, &key)?;
+        let tombstone = match stored {
+            Some(_) => None,
+            None => batch.tombstone(tenant.id, &key)?,
+        };
+        Ok(KeySlot {
+            tenant,
+            key,
+            time,
+            stored,
+            tombstone,
+        })
+    }
+
+    /// The record that a reader can see.
+    pub(super) fn live(&self) -> Option<&StoredHeader> {
+        self.stored.as_ref().filter(|record| !record.is_expired(self.time.now_ms))
+    }
+
+    /// Whether the condition holds, and nothing was written there later.
+    pub(super) fn check(&self, condition: Condition) -> Result<(), Refusal> {
+        checks::condition(condition, self.live().map(|record| record.revision))?;
+        let updated_at_ms = || self.live().map(|record| record.updated_at_ms);
+        self.time.check(self.timestamp_ms().or_else(updated_at_ms))
+    }
+
+    /// The client's timestamp of what is there, or of what is gone.
+    fn timestamp_ms(&self) -> Option<u64> {
+        match &self.stored {
+            Some(stored) => stored.timestamp_ms,
+            None => self.tombstone.map(|tombstone| tombstone.timestamp_ms),
+        }
+    }
+
+    /// Deletes the record, if there is one; answers the revision that this took. A timestamp stays, also of a record that never was.
+    pub(super) fn delete(self, batch: &mut Batch) -> Result<Option<u64>, ApplyError> {
+        let (tenant, key, is_timed) = (self.tenant.id, &self.key, self.time.client_ms.is_some());
+        let timestamp_ms = self.time.next_timestamp(self.timestamp_ms());
+        if timestamp_ms.is_some() && (is_timed || self.live().is_some()) {
+            batch.check_tombstones(self.tenant)?;
+        }
+        if let Some(live) = self.live() {
+            let revision = batch.next_revision();
+            batch.remove_record(tenant, key, live, timestamp_ms);
+            return Ok(Some(revision));
+        }
+        // Without a timestamp there is nothing to note, and an expired row is left to the sweep.
+        if let Some(timestamp_ms) = timestamp_ms.filter(|_| is_timed) {
+            if let Some(expired) = &self.stored {
+                batch.expire_record(tenant, key, expired);
+            }
+            let old = batch.tombstone(tenant, key)?;
+            batch.put_tombstone(tenant, key, old.as_ref(), timestamp_ms);
+        }
+        Ok(None)
+    }
+
+    /// When the record is to expire: as the write says, or, where it says nothing, as it does now.
+    pub(super) fn expiry(&self, ttl: Ttl) -> Result<Option<u64>, Refusal> {
+        match (ttl, self.live()) {
+            (Ttl::Default, Some(live)) => Ok(live.expires_at_ms),
+            _ => checks::expiry(ttl, self.time.now_ms, &self.tenant.config.limits),
+        }
+    }
+
+    /// Writes a record there, if its tenant's quota has room.
+    pub(super) fn write(self, batch: &mut Batch, content: Content, expires_at_ms: Option<u64>) -> Result<PutResult, ApplyError> {
+        if content.kind != Kind::List {
+            self.check_quota(batch, charge(&self.key, content.value.len() as u64, &content.metadata))?;
+        }
+        let Content {
+            value,
+            kind,
+            content_type,
+            metadata,
+        } = content;
+        if kind == Kind::List {
+            return self.write_whole_list(batch, &value, (kind, content_type, metadata), expires_at_ms);
+        }
+        let header = self.header(batch, expires_at_ms, ValueLocation::new(&value), (kind, content_type, metadata));
+        let result = self.put_result(&header);
+        batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &Record { header, value });
+        Ok(result)
+    }
+
+    /// Writes a list in the place of whatever is there.
+    fn write_whole_list(self, batch: &mut Batch, value: &Bytes, attrs: Attrs, expires_at_ms: Option<u64>) -> Result<PutResult, ApplyError> {
+        let (edited, is_list) = batch.edit_list(self.tenant.id, List::default(), |edit| edit.push_all(ListEnd::Tail, value))?;
+        if !is_list {
+            return Err(Refusal::NotAList.into());
+        }
+        checks::list(&self.tenant.config.limits, &edited.list)?;
+        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.2))?;
+        let list = batch.put_elements(self.tenant.id, edited);
+        let header = self.header(batch, expires_at_ms, ValueLocation::List(list), attrs);
+        let result = self.put_result(&header);
+        self.put_list(batch, header);
+        Ok(result)
+    }
+
+    /// Writes a list that was changed: the rows that do not differ stay.
+    pub(super) fn write_list(
+        self,
+        batch: &mut Batch,
+        edited: ListEdit,
+        attrs: Attrs,
+        expires_at_ms: Option<u64>,
+    ) -> Result<Header, ApplyError> {
+        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.2))?;
+        let list = batch.put_elements(self.tenant.id, edited);
+        let header = self.header(batch, expires_at_ms, ValueLocation::List(list), attrs);
+        if self.live().is_some() {
+            batch.put_header(self.tenant.id, &self.key, self.stored.as_ref(), &header);
+        } else {
+            self.put_list(batch, header.clone());
+        }
+        Ok(header)
+    }
+
+    /// Writes the header of a new list. What was there goes, be it another list.
+    fn put_list(&self, batch: &mut Batch, header: Header) {
+        let value = Bytes::new();
+        batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &Record { header, value });
+    }
+
+    /// Gives the record that is there other metadata and another end. Its value stays where it is, and is not read.
+    pub(super) fn update_header(
+        self,
+        batch: &mut Batch,
+        metadata: Vec<(String, String)>,
+        expires_at_ms: Option<u64>,
+    ) -> Result<PutResult, ApplyError> {
+        let Some(old) = self.live().map(|live| Header::clone(live)) else {
+            return Err(Refusal::KeyNotFound.into());
+        };
+        self.check_quota(batch, charge(&self.key, old.value_length(), &metadata))?;
+        let header = self.header(batch, expires_at_ms, old.value, (old.kind, old.content_type, metadata));
+        let result = self.put_result(&header);
+        batch.put_header(self.tenant.id, &self.key, self.stored.as_ref(), &header);
+        Ok(result)
+    }
+
+    /// Whether the quota has room, after as many records were evicted as it takes and as the write may evict.
+    fn check_quota(&self, batch: &mut Batch, charge: u64) -> Result<(), ApplyError> {
+        let replaced = self.stored.as_ref().map(|stored| ReplacedRow {
+            charge: stored.charge(&self.key),
+            live: self.live().is_some(),
+        });
+        let limits = &self.tenant.config.limits;
+        // Told is what was there before: what is evicted comes back.
+        let mut first_refusal = None;
+        loop {
+            let Err(refusal) = checks::quota(limits, batch.tables.quota_usage(self.tenant.id), replaced, charge) else {
+                return Ok(());
+            };
+            let refusal = first_refusal.get_or_insert(refusal);
+            // What is larger than the whole quota would not fit into an empty tenant either.
+            if !checks::may_ever_fit(limits, charge) || !batch.evict_next(self.tenant.id, self.time.now_ms)? {
+                return Err(refusal.clone().into());
+            }
+        }
+    }
+
+    fn header(&self, batch: &mut Batch, expires_at_ms: Option<u64>, value: ValueLocation, (kind, content_type, metadata): Attrs) -> Header {
+        let revision = batch.next_revision();
+        if let Some(tombstone) = &self.tombstone {
+            batch.remove_tombstone(self.tenant.id, &self.key, tombstone);
+        }
+        let now_ms = self.time.now_ms;
+        let origin = self.live().map(|live| (live.create_revision, live.created_at_ms));
+        let (create_revision, created_at_ms) = origin.unwrap_or((revision, now_ms));
+        Header {
+            value,
+            kind,
+            content_type,
+            metadata,
+            revision,
+            create_revision,
+            created_at_ms,
+            updated_at_ms: now_ms,
+            expires_at_ms,
+            timestamp_ms: self.time.next_timestamp(self.timestamp_ms()),
+        }
+    }
+
+    fn put_result(&self, header: &Header) -> PutResult {
+        PutResult {
+            revision: header.revision,
+            created: self.live().is_none(),
+            expires_at_ms: header.expires_at_ms,
+        }
+    }
+}

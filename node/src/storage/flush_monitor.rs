@@ -1,0 +1,301 @@
+//! Whether the engine still flushes. In: what the memtables and the journals of the store in use hold. Out: their size for a scrape, and why
+//! the member should get no more requests once they grow and nothing is flushed. Absent: a cure; a start of the process is one, since the
+//! memtables are written again from the journals.
+//!
+//! fjall's worker threads take their work from a queue that they also put work into, and wait when it is full. All of them waiting is a
+//! deadlock (fjall pull request 323): nothing is flushed any more, and memory and disk fill up without a word. With three threads
+//! ([`super::engine`]) that takes three keyspaces whose memtables are full at once while the queue of 1,000 is full; should it happen all
+//! the same, or flushing end for a reason that is not known yet, this says so while there is memory left.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use super::{
+    engine::Engine,
+    open_keyspaces::{JOURNAL_BYTES, Memtable},
+};
+
+/// How often the engine is looked at: five figures, and the sizes of at most a few files.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// For how long a memtable may be over its limit and written to. A worker takes it over within milliseconds, on a bad disk within seconds.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// What the journals may hold. Above [`JOURNAL_BYTES`] the engine flushes whatever holds them back.
+const MAX_JOURNAL_BYTES: u64 = 2 * JOURNAL_BYTES;
+
+/// The engine at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Sample {
+    memtables: Vec<Memtable>,
+    journal_bytes: u64,
+}
+
+/// What a scrape shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FlushStats {
+    /// In the memtables that are written to.
+    pub memtable_bytes: u64,
+    /// In the journals.
+    pub journal_bytes: u64,
+    /// Whether flushing has stopped.
+    pub stalled: bool,
+}
+
+/// A member's watch over its engine. A clone is the same watch.
+#[derive(Clone, Default)]
+pub struct FlushMonitor {
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
+    engine: Mutex<Weak<Engine>>,
+    stall_reason: Mutex<Option<String>>,
+    memtable_bytes: AtomicU64,
+    journal_bytes: AtomicU64,
+}
+
+/// Looks at the engine until it is dropped.
+pub struct FlushMonitorGuard(Arc<AtomicBool>);
+
+impl Drop for FlushMonitorGuard {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl FlushMonitor {
+    /// From now on this is the store in use. It is not kept open by the watch.
+    pub(super) fn attach(&self, engine: &Arc<Engine>) {
+        *lock(&self.shared.engine) = Arc::downgrade(engine);
+    }
+
+    /// The engine of the store in use; none while it is replaced or opened again.
+    pub(super) fn engine(&self) -> Option<Arc<Engine>> {
+        lock(&self.shared.engine).upgrade()
+    }
+
+    /// Starts the thread that looks. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
+    ///
+    /// # Errors
+    /// When the system gives no thread.
+    pub fn start(&self, is_disk_stalled: impl Fn() -> bool + Send + 'static) -> std::io::Result<FlushMonitorGuard> {
+        let stop = Arc::new(AtomicBool::new(false));
+        let (monitor, stopped) = (self.clone(), Arc::clone(&stop));
+        std::thread::Builder::new().name("flush-watch".to_owned()).spawn(move || {
+            let mut detector = StallDetector::default();
+            // Advances by rounds, so the time for which the process or its disk stood still is left out.
+            let mut now = Instant::now();
+            while !stopped.load(Ordering::Relaxed) {
+                std::thread::sleep(POLL_INTERVAL);
+                if !is_disk_stalled()
+                    && let Some(sample) = monitor.sample()
+                {
+                    now += POLL_INTERVAL;
+                    monitor.record(&mut detector, &sample, now);
+                }
+            }
+        })?;
+        Ok(FlushMonitorGuard(stop))
+    }
+
+    /// What it saw last.
+    pub fn stats(&self) -> FlushStats {
+        FlushStats {
+            memtable_bytes: self.shared.memtable_bytes.load(Ordering::Relaxed),
+            journal_bytes: self.shared.journal_bytes.load(Ordering::Relaxed),
+            stalled: lock(&self.shared.stall_reason).is_some(),
+        }
+    }
+
+    /// Whether the engine flushes.
+    ///
+    /// # Errors
+    /// Why it seems not to, for a person.
+    pub fn check(&self) -> Result<(), String> {
+        lock(&self.shared.stall_reason).clone().map_or(Ok(()), Err)
+    }
+
+    fn sample(&self) -> Option<Sample> {
+        let engine = self.engine()?;
+        Some(Sample {
+            memtables: engine.keyspaces.memtables(),
+            journal_bytes: journal_bytes(&engine.directory),
+        })
+    }
+
+    fn record(&self, detector: &mut StallDetector, sample: &Sample, now: Instant) {
+        let bytes = sample.memtables.iter().map(|memtable| memtable.bytes).sum();
+        self.shared.memtable_bytes.store(bytes, Ordering::Relaxed);
+        self.shared.journal_bytes.store(sample.journal_bytes, Ordering::Relaxed);
+        let stall = detector.detect(sample, now);
+        let mut current = lock(&self.shared.stall_reason);
+        match (&stall, current.is_some()) {
+            (Some(reason), false) => tracing::error!(reason, "the storage engine has stopped flushing"),
+            (None, true) => tracing::info!("the storage engine flushes again"),
+            _ => {}
+        }
+        *current = stall;
+    }
+}
+
+/// The files' names are the engine's: `0.jnl`, `1.jnl`, … It is not asked, because it answers behind the lock that writers hold.
+fn journal_bytes(directory: &Path) -> u64 {
+    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let journals = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "jnl"));
+    journals.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
+}
+
+/// Tells a queue from a standstill. At most one entry per keyspace.
+#[derive(Default)]
+struct StallDetector {
+    /// Memtables that are over their limit: as they were first seen so, and when.
+    oversized: Vec<(Memtable, Instant)>,
+    journals_since: Option<Instant>,
+}
+
+impl StallDetector {
+    /// Why flushing seems to have stopped, if it does.
+    fn detect(&mut self, sample: &Sample, now: Instant) -> Option<String> {
+        let before = std::mem::take(&mut self.oversized);
+        for memtable in sample.memtables.iter().filter(|memtable| memtable.bytes > memtable.limit) {
+            let same = |(first, _): &&(Memtable, Instant)| first.keyspace == memtable.keyspace && first.id == memtable.id;
+            self.oversized.push(before.iter().find(same).copied().unwrap_or((*memtable, now)));
+        }
+        let is_oversized = sample.journal_bytes > MAX_JOURNAL_BYTES;
+        self.journals_since = if is_oversized { self.journals_since.or(Some(now)) } else { None };
+
+        let timed_out = |since: Instant| now.saturating_duration_since(since) >= STALL_TIMEOUT;
+        let remedy = "restart this member before its memory or its volume is full, and look at the volume";
+        // Each write to a full memtable asks for a flush again. One that no write follows may wait, and grows no further.
+        let stuck = sample.memtables.iter().find(|memtable| {
+            let is_stuck = |(first, since): &(Memtable, Instant)| {
+                first.keyspace == memtable.keyspace && first.id == memtable.id && first.bytes < memtable.bytes && timed_out(*since)
+            };
+            self.oversized.iter().any(is_stuck)
+        });
+        if let Some(Memtable {
+            keyspace, bytes, limit, ..
+        }) = stuck
+        {
+            return Some(format!(
+                "the storage engine has not taken over the full memtable of {keyspace} for {} s: it holds {bytes} bytes, and may hold {limit}; \
+                 {remedy}",
+                STALL_TIMEOUT.as_secs()
+            ));
+        }
+        self.journals_since.filter(|since| timed_out(*since)).map(|_| {
+            format!(
+                "the journals of the storage engine hold {} bytes, and should hold {JOURNAL_BYTES} at most: what they wait for is not flushed; \
+                 {remedy}",
+                sample.journal_bytes
+            )
+        })
+    }
+}
+
+#[allow(clippy::unwrap_used)]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{FjallStore, Keyspace, RowWrite, Store as _};
+
+    fn sample(id: u64, bytes: u64, journal_bytes: u64) -> Sample {
+        let memtable = Memtable {
+            keyspace: "records",
+            id,
+            bytes,
+            limit: 100,
+        };
+        Sample {
+            memtables: vec![memtable],
+            journal_bytes,
+        }
+    }
+
+    /// What the watch says after one look per second.
+    fn poll_30_seconds(sample_at: impl Fn(u64) -> Sample) -> (FlushMonitor, Vec<bool>) {
+        let (monitor, mut detector, start) = (FlushMonitor::default(), StallDetector::default(), Instant::now());
+        let stalled = (0..30).map(|second| {
+            monitor.record(&mut detector, &sample_at(second), start + Duration::from_secs(second));
+            monitor.check().is_err()
+        });
+        let stalled = stalled.collect();
+        (monitor, stalled)
+    }
+
+    #[test]
+    fn growing_full_memtable_is_a_stall_after_ten_seconds_until_flushed() {
+        let (monitor, stalled) = poll_30_seconds(|second| {
+            if second < 5 {
+                sample(1, 90, 0)
+            } else if second < 25 {
+                sample(1, 100 + second, 7)
+            } else {
+                sample(2, 10, 7)
+            }
+        });
+        let expected: Vec<bool> = (0..30).map(|second| (15..25).contains(&second)).collect();
+        assert_eq!(stalled, expected);
+        assert_eq!(
+            monitor.stats(),
+            FlushStats {
+                memtable_bytes: 10,
+                journal_bytes: 7,
+                stalled: false
+            }
+        );
+    }
+
+    #[test]
+    fn slow_flushes_and_idle_memtables_are_not_a_stall() {
+        let (_, stalled) = poll_30_seconds(|second| sample(second / 9, 200 + second, MAX_JOURNAL_BYTES));
+        assert!(!stalled.contains(&true), "another memtable every nine seconds: {stalled:?}");
+        let (_, stalled) = poll_30_seconds(|_| sample(1, 101, 0));
+        assert!(!stalled.contains(&true), "no write has come: {stalled:?}");
+    }
+
+    #[test]
+    fn oversized_journals_are_reported_with_a_remedy() {
+        let (monitor, stalled) = poll_30_seconds(|second| sample(second, 10, MAX_JOURNAL_BYTES + u64::from(second >= 10)));
+        assert_eq!(stalled.iter().position(|stalled| *stalled), Some(20));
+        let reason = monitor.check().unwrap_err();
+        assert!(
+            reason.contains("268435457 bytes") && reason.contains("restart this member"),
+            "{reason}"
+        );
+        assert!(monitor.stats().stalled);
+    }
+
+    #[test]
+    fn samples_come_from_the_current_engine() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = FjallStore::open(directory.path()).unwrap();
+        let monitor = store.flush_monitor();
+        let write = |key: &str| RowWrite {
+            keyspace: Keyspace::Records,
+            key: key.as_bytes().to_vec(),
+            value: Some(bytes::Bytes::from(vec![7; 4_096])),
+        };
+        let before = monitor.sample().unwrap();
+        store.write((0..100).map(|number| write(&format!("{number}"))).collect()).unwrap();
+        let after = monitor.sample().unwrap();
+        let bytes = |sample: &Sample| sample.memtables.iter().map(|memtable| memtable.bytes).sum::<u64>();
+        assert!(bytes(&after) >= bytes(&before) + 409_600, "{before:?}, {after:?}");
+        assert!(after.journal_bytes > 0, "{after:?}");
+        assert_eq!(after.memtables.len(), Keyspace::ALL.len());
+        store.reopen().unwrap();
+        assert!(monitor.sample().is_some(), "it follows the store that was opened again");
+        drop(store);
+        assert!(monitor.sample().is_none(), "and keeps none open");
+    }
+}

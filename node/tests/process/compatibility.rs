@@ -1,0 +1,192 @@
+//! Real responses for programs of other releases: the form that 0.1.0 reads, and today's types on responses that a later release extends.
+
+use std::fmt::Debug;
+
+use kvfleet_api::{
+    Code, Problem,
+    admin::{ChangeKind, ChangeStage, MemberReport, MemberState, Role, SettingsStatus},
+    error::Outcome,
+    tenant::{Access, Eviction, TenantState, TenantStatus},
+    usage::Usage,
+};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::{
+    admin::{Admin, start_with, tenant},
+    http::admin_request_with,
+};
+
+type Headers = &'static [(&'static str, &'static str)];
+
+/// The Rust client of 0.1.0, and the data client of 0.2.0.
+const REQWEST: Headers = &[("accept", "*/*")];
+/// The admin client of 0.2.0, curl, and today's data client.
+const OTHERS: [Headers; 3] = [
+    &[],
+    &[("accept", "*/*"), ("user-agent", "curl/8.5.0")],
+    &[("accept", "application/json")],
+];
+
+fn highest_rate() -> Value {
+    json!({"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": null})
+}
+
+fn get(admin: &Admin, path: &str, headers: Headers) -> Value {
+    let response = match path {
+        "usage" => admin.demo.request(admin.data, "GET", path, headers, b""),
+        _ => admin_request_with(admin.address, &admin.as_operator, "GET", path, headers, None),
+    };
+    response.expect("a response").json()
+}
+
+fn put_demo_limit(admin: &Admin, name: &str, value: Value) {
+    let mut config = get(admin, "/admin/tenants/demo", &[])["config"].take();
+    config["limits"][name] = value;
+    assert_eq!(admin.operator("PUT", "/admin/tenants/demo", Some(config)).status, 200);
+}
+
+fn field_count(object: &Value) -> usize {
+    object.as_object().expect("an object").len()
+}
+
+#[test]
+fn missing_rate_limit_defaults_to_highest_at_every_level() {
+    for flags in [&[][..], &["--max-level=1"]] {
+        let admin = start_with(flags);
+        let put = admin.operator("PUT", "/admin/tenants/acme", Some(tenant(1, 4096)));
+        assert_eq!(put.json()["config"]["limits"]["rateLimit"], highest_rate(), "{put:?}");
+        assert_eq!(get(&admin, "usage", &[])["limits"]["rateLimit"], highest_rate(), "{flags:?}");
+    }
+}
+
+#[test]
+fn newer_fields_are_omitted_only_for_0_1_0_clients() {
+    let admin = start_with(&[]);
+    for (path, pointer, old, all) in [
+        ("usage", "/limits", 8, 14),
+        ("/admin/tenants", "/0/config/limits", 8, 14),
+        ("/admin/tenants/demo", "/config/limits", 8, 14),
+        ("/admin/settings", "/settings", 7, 8),
+    ] {
+        let count = |headers| field_count(get(&admin, path, headers).pointer(pointer).expect(pointer));
+        assert_eq!(count(REQWEST), old, "{path}");
+        assert_eq!(OTHERS.map(count), [all; 3], "{path}");
+    }
+    let usage = admin.demo.request(admin.data, "GET", "usage", REQWEST, b"").expect("a response");
+    assert_eq!(usage.header("vary"), Some("accept, accept-encoding, user-agent"));
+}
+
+#[test]
+fn usage_keeps_limits_that_differ_from_0_2_0_defaults() {
+    let admin = start_with(&[]);
+    put_demo_limit(&admin, "rateLimit", json!({"requestsPerSecond": 1_000, "burst": 2_000}));
+    assert_eq!(field_count(&get(&admin, "usage", REQWEST)["limits"]), 8);
+
+    put_demo_limit(&admin, "rateLimit", json!({"requestsPerSecond": 500, "burst": 2_000}));
+    put_demo_limit(&admin, "maxFeeds", json!(7));
+    let limits = get(&admin, "usage", REQWEST)["limits"].take();
+    assert_eq!(field_count(&limits), 10, "{limits}");
+    assert!(
+        limits["rateLimit"]["requestsPerSecond"] == 500 && limits["maxFeeds"] == 7,
+        "{limits}"
+    );
+    assert_eq!(field_count(&get(&admin, "/admin/tenants/demo", REQWEST)["config"]["limits"]), 8);
+}
+
+/// Adds an unknown field to every object.
+fn extend(value: &mut Value) {
+    match value {
+        Value::Object(object) => {
+            object.values_mut().for_each(extend);
+            object.insert("addedLater".to_owned(), json!({"list": [1, null]}));
+        }
+        Value::Array(array) => array.iter_mut().for_each(extend),
+        _ => {}
+    }
+}
+
+fn parse<T: DeserializeOwned>(response: &Value) -> T {
+    serde_json::from_str(&response.to_string()).unwrap_or_else(|error| panic!("{error}: {response}"))
+}
+
+fn assert_tolerates_fields<T: DeserializeOwned + PartialEq + Debug>(mut response: Value) {
+    let before: T = parse(&response);
+    extend(&mut response);
+    assert_eq!(parse::<T>(&response), before);
+}
+
+#[test]
+fn unknown_fields_are_skipped_in_responses_and_refused_in_requests() {
+    let admin = start_with(&[]);
+    assert_tolerates_fields::<Usage>(get(&admin, "usage", &[]));
+    assert_tolerates_fields::<MemberReport>(get(&admin, "/admin/members", &[]));
+    assert_tolerates_fields::<Vec<TenantStatus>>(get(&admin, "/admin/tenants", &[]));
+    assert_tolerates_fields::<SettingsStatus>(get(&admin, "/admin/settings", &[]));
+    assert_tolerates_fields::<Problem>(get(&admin, "/admin/nothing", &[]));
+
+    for (path, part, pointer) in [
+        ("/admin/tenants/demo", "config", ""),
+        ("/admin/tenants/demo", "config", "/limits"),
+        ("/admin/tenants/demo", "config", "/limits/rateLimit"),
+        ("/admin/settings", "settings", ""),
+    ] {
+        let mut body = get(&admin, path, &[])[part].take();
+        body.pointer_mut(pointer).expect(pointer)["addedLater"] = json!(1);
+        let refused = admin.operator("PUT", path, Some(body));
+        refused.assert_refused(400, "invalid-body");
+        assert_eq!(refused.json()["pointer"], format!("{pointer}/addedLater"));
+    }
+}
+
+fn with_unknown_values<T: DeserializeOwned>(mut response: Value, pointers: &[&str]) -> T {
+    for pointer in pointers {
+        *response.pointer_mut(pointer).expect(pointer) = json!("AddedLater");
+    }
+    parse(&response)
+}
+
+#[test]
+fn unknown_enum_values_fall_back_in_responses_and_are_refused_in_requests() {
+    let admin = start_with(&[]);
+    let mut report = get(&admin, "/admin/members", &[]);
+    report["change"] = json!({"kind": "Replace", "id": "7", "sinceMs": 1, "stage": "Adding"});
+    let report: MemberReport = with_unknown_values(report, &["/state", "/role", "/members/0/role", "/change/kind", "/change/stage"]);
+    assert_eq!(
+        (report.state, report.role, report.members[0].role),
+        (MemberState::Draining, Some(Role::Follower), Role::Follower)
+    );
+    let change = report.change.map(|change| (change.kind, change.stage));
+    assert_eq!(change, Some((ChangeKind::Promote, ChangeStage::Committing)));
+
+    let mut demo = get(&admin, "/admin/tenants/demo", &[]);
+    let status: TenantStatus = with_unknown_values(demo.clone(), &["/state", "/config/limits/access", "/config/limits/eviction"]);
+    assert_eq!(
+        (status.state, status.config.limits.access, status.config.limits.eviction),
+        (TenantState::Released, Access::ReadWrite, Eviction::LeastRecentlyUsed)
+    );
+    let usage: Usage = with_unknown_values(get(&admin, "usage", &[]), &["/limits/access", "/limits/eviction"]);
+    assert_eq!(usage.limits, status.config.limits);
+
+    demo["config"]["limits"]["access"] = json!("AddedLater");
+    let refused = admin.operator("PUT", "/admin/tenants/demo", Some(demo["config"].take()));
+    refused.assert_refused(400, "invalid-body");
+}
+
+#[test]
+fn unknown_error_code_preserves_other_problem_fields() {
+    let admin = start_with(&["--max-level=1"]);
+    let response = admin.demo.request(admin.data, "POST", "counters/n", &[], br#"{"add":1}"#);
+    let response = response.expect("a response").json();
+    let original: Problem = parse(&response);
+    assert_eq!((original.code_text(), json!(original)), ("not-yet-supported", response.clone()));
+
+    let unknown: Problem = with_unknown_values(response, &["/code", "/outcome"]);
+    assert_eq!((unknown.code, unknown.code_text()), (Code::Internal, "AddedLater"));
+    assert_eq!((unknown.status, unknown.retryable, &unknown.detail), (501, true, &original.detail));
+    assert_eq!(unknown.outcome, Some(Outcome::Unknown));
+
+    let sent = json!(Problem::new(Code::ValueTooLarge, "shorten it", "").with_code("metadata-too-large", "The metadata is too large"));
+    assert!(sent["code"] == "metadata-too-large" && sent["status"] == 413, "{sent}");
+    assert_eq!(sent["type"], "/api/v1/docs/errors/metadata-too-large");
+}

@@ -1,0 +1,93 @@
+//! A tenant that sends ten times its rate through every member of a real group gets its rate, and another one is served as before.
+
+use std::{
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    thread::{scope, sleep},
+    time::{Duration, Instant},
+};
+
+use crate::{cluster::Cluster, http::Tenant, member::eventually, time_limit};
+
+/// What `examples/standalone/tenants.yaml` gives the tenant `small`, and twice as much at once.
+const RATE: u64 = 5;
+const THREADS: u64 = 6;
+/// How long the tenant sends at one pace before it changes to the other.
+const PHASE_DURATION: Duration = Duration::from_secs(2);
+const ROUNDS: usize = 4;
+
+/// What the requests of one tenant take over all members, until this moment.
+fn measure_latency(cluster: &Cluster, until: Instant, latencies: &mut Vec<Duration>) {
+    while Instant::now() < until {
+        for member in 0..3 {
+            let started = Instant::now();
+            let method = if latencies.len().is_multiple_of(2) { "PUT" } else { "GET" };
+            let response = cluster.request(member, method, "other", "").expect("an answer");
+            assert!(response.status < 300, "{response:?}");
+            latencies.push(started.elapsed());
+        }
+    }
+}
+
+fn median(mut latencies: Vec<Duration>) -> Duration {
+    latencies.sort_unstable();
+    latencies[latencies.len() / 2]
+}
+
+/// covers row 23
+#[test]
+fn tenant_is_throttled_without_slowing_another() {
+    let cluster = Cluster::start();
+    let greedy = Tenant::load(cluster.home(), "small");
+    eventually("a rate that counts on every member", || {
+        let limits = |member| {
+            greedy
+                .request(cluster.port(member, 0), "GET", "usage?consistency=any", &[], b"")
+                .ok()
+        };
+        let has_limit = |member| limits(member).is_some_and(|response| response.text().contains("\"requestsPerSecond\":5,"));
+        (0..3).all(has_limit).then_some(())
+    });
+    cluster.request(0, "PUT", "other", "").expect("an answer");
+
+    let (served, refused) = (AtomicU64::new(0), AtomicU64::new(0));
+    let send = |thread: u64, until: Instant, rate: u64| {
+        let (member, method) = (thread as usize % 3, if thread < 3 { "GET" } else { "PUT" });
+        while Instant::now() < until {
+            let response = greedy
+                .request(cluster.port(member, 0), method, "keys/k", &[], b"")
+                .expect("an answer");
+            match response.status {
+                429 => {
+                    assert_eq!(response.header("retry-after"), Some("1"), "{response:?}");
+                    refused.fetch_add(1, Relaxed)
+                }
+                200 | 201 | 204 | 404 => served.fetch_add(1, Relaxed),
+                _ => panic!("{response:?}"),
+            };
+            sleep(Duration::from_millis(1_000 * THREADS / rate));
+        }
+    };
+    // In turns, so that whatever else the machine does meets both.
+    let (mut baseline, mut loaded) = (Vec::new(), Vec::new());
+    let started = Instant::now();
+    for _ in 0..ROUNDS {
+        for (rate, latencies) in [(RATE, &mut baseline), (10 * RATE, &mut loaded)] {
+            let until = Instant::now() + PHASE_DURATION;
+            scope(|scope| {
+                for thread in 0..THREADS {
+                    let send = &send;
+                    scope.spawn(move || send(thread, until, rate));
+                }
+                measure_latency(&cluster, until, latencies);
+            });
+        }
+    }
+    let max_served = 2 * RATE + RATE * (started.elapsed().as_secs() + 1);
+    let (served, refused) = (served.into_inner(), refused.into_inner());
+    let (baseline, loaded) = (median(baseline), median(loaded));
+    println!("{served} served of at most {max_served}, {refused} refused; the other tenant's baseline median: {baseline:?}");
+    assert!(refused > 0 && served <= max_served, "{served} of {max_served}, {refused} refused");
+    // A queue behind the greedy one would cost seconds; the rest is the machine's.
+    let limit = 3 * baseline + Duration::from_millis(50);
+    time_limit::check("the other tenant's median at ten times the rate", loaded, limit);
+}

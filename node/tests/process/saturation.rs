@@ -1,0 +1,81 @@
+//! A member under a load that leaves no thread of tenants free.
+
+use std::{
+    io::{Read, Write},
+    net::{Shutdown, TcpStream},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    time::{Duration, Instant},
+};
+
+use crate::{cluster::Cluster, http::get, time_limit};
+
+/// Each is always at work: this page needs no token.
+const CONNECTIONS: usize = 400;
+const REQUEST: &[u8] = b"GET /api/v1/docs/errors/internal HTTP/1.1\r\nhost: test\r\n\r\n";
+const PIPELINE_DEPTH: usize = 500;
+/// As long as several elections take; without threads of its own a leader was deposed within three seconds.
+const LOAD_DURATION: Duration = Duration::from_secs(6);
+/// On a machine that has other work, a member may miss its heartbeats for that alone: once is enough to show that it need not.
+const ATTEMPTS: usize = 3;
+
+/// Terms of all members.
+fn terms(cluster: &Cluster) -> [u64; 3] {
+    [0, 1, 2].map(|index| cluster.metrics(index).metric("kvfleet_raft_term"))
+}
+
+/// Sends requests one behind the other and reads their answers, until it is told to end.
+fn send_load(mut stream: TcpStream, stop: &AtomicBool, received: &AtomicU64) {
+    // Of this thread and of the one that it starts: the members are to be busy, not to wait for the load.
+    rustix::process::nice(10).expect("a lower priority");
+    let mut sending = stream.try_clone().expect("another handle");
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let requests = REQUEST.repeat(PIPELINE_DEPTH);
+            while !stop.load(Ordering::Relaxed) && sending.write_all(&requests).is_ok() {}
+            let _ = sending.shutdown(Shutdown::Both);
+        });
+        let mut buffer = vec![0; 64 << 10];
+        while let Ok(length @ 1..) = stream.read(&mut buffer) {
+            received.fetch_add(length as u64, Ordering::Relaxed);
+            if stop.load(Ordering::Relaxed) {
+                let _ = stream.shutdown(Shutdown::Both);
+            }
+        }
+    });
+}
+
+#[test]
+fn saturated_data_port_affects_neither_leadership_nor_health_port() {
+    let cluster = Cluster::start();
+    let is_stable = (0..ATTEMPTS).any(|_| {
+        let (leader, before) = (cluster.leader(), terms(&cluster));
+        let slowest = saturate(&cluster, leader);
+        time_limit::check("slowest /livez beside a saturated data port", slowest, Duration::from_secs(2));
+        terms(&cluster) == before && cluster.leader() == leader
+    });
+    assert!(is_stable, "a member has stood for election each of {ATTEMPTS} times");
+}
+
+/// Answers how long the health port took at most.
+fn saturate(cluster: &Cluster, leader: usize) -> Duration {
+    let (stop, received) = (AtomicBool::new(false), AtomicU64::new(0));
+    let slowest = std::thread::scope(|scope| {
+        for _ in 0..CONNECTIONS {
+            let stream = TcpStream::connect(cluster.port(leader, 0)).expect("a connection");
+            scope.spawn(|| send_load(stream, &stop, &received));
+        }
+        let started = Instant::now();
+        let mut slowest = Duration::ZERO;
+        while started.elapsed() < LOAD_DURATION {
+            let sent_at = Instant::now();
+            let health = get(cluster.port(leader, 1), "/livez");
+            assert_eq!(health.status, 200, "{health:?}");
+            slowest = slowest.max(sent_at.elapsed());
+        }
+        stop.store(true, Ordering::Relaxed);
+        slowest
+    });
+    let received = received.into_inner();
+    assert!(received > 1 << 20, "a load of {received} bytes is none");
+    slowest
+}

@@ -1,0 +1,57 @@
+//! SIGTERM at awkward moments: in a start that hangs, and for all members at once.
+
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
+
+use crate::{
+    cluster::Cluster,
+    member::{Member, eventually, free_ports, generate_certs},
+    time_limit,
+};
+
+/// Ends a member while it reads this file, which never ends. A process that does not catch the signal has no exit code.
+fn terminate_while_reading(file: &Path, start: impl FnOnce() -> Member) -> Option<i32> {
+    mkfifoat(CWD, file, Mode::RWXU).unwrap();
+    let member = start();
+    let _writer = eventually("a reader", || open(file, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).ok());
+    member.terminate().0.code()
+}
+
+#[test]
+fn sigterm_is_caught_before_the_configuration_is_read() {
+    let home = tempfile::tempdir().unwrap();
+    let start = || Member::kvnode(home.path(), "a", &["--config=a.yaml"]);
+    assert_eq!(terminate_while_reading(&home.path().join("a.yaml"), start), Some(143));
+}
+
+#[test]
+fn sigterm_stops_startup_blocked_on_a_file() {
+    let home = tempfile::tempdir().unwrap();
+    let cluster = generate_certs(&home.path().join("certs"));
+    let keys = home.path().join("certs/jwks.json");
+    std::fs::remove_file(&keys).unwrap();
+    let start = || Member::in_cluster(home.path(), &cluster, ["a", "a"], free_ports(5), &[]);
+    assert_eq!(terminate_while_reading(&keys, start), Some(143));
+}
+
+#[test]
+fn members_terminated_together_exit_cleanly() {
+    // Longer than a start may take to end: a drain is not cut short.
+    let mut cluster = Cluster::with_env(&[("KVNODE_DRAIN_DELAY", "3s")]);
+    let started = Instant::now();
+    for member in cluster.members.iter().flatten() {
+        member.signal("TERM");
+    }
+    for member in cluster.members.iter_mut().flatten() {
+        assert_eq!(member.wait().code(), Some(0));
+    }
+    time_limit::check("shutdown of all members", started.elapsed(), Duration::from_secs(15));
+    for number in 0..3 {
+        let log = cluster.log_of(number);
+        assert!(!log.contains("took too long"), "a shutdown step timed out: {log}");
+    }
+}

@@ -1,0 +1,207 @@
+//! One member alone: `kvnode --dev`, and a name with a data directory.
+
+use std::{net::SocketAddr, path::Path, process::Command, time::Duration};
+
+use serde_json::Value;
+
+use crate::{
+    http::{Response, Tenant, get, request},
+    member::{Member, eventually, free_ports, kvnode, parse_curl_line},
+    time_limit,
+};
+
+fn request_key((address, demo): &(SocketAddr, Tenant), method: &str, body: &[u8]) -> Response {
+    demo.request(*address, method, "keys/a", &[], body).expect("an answer")
+}
+
+fn temp_dir() -> tempfile::TempDir {
+    tempfile::tempdir().expect("a directory")
+}
+
+/// covers row 22
+#[test]
+fn printed_curl_command_works_and_sigterm_exits_cleanly() {
+    let logs = temp_dir();
+    let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--listen", "127.0.0.1:0"]);
+    let line = member.curl_line();
+    let pasted = Command::new("sh")
+        .args(["-c", &format!("{line} --fail --silent --show-error")])
+        .output()
+        .expect("sh");
+    assert!(pasted.status.success(), "{line}: {pasted:?}");
+    assert_eq!(member.stdout().lines().filter(|line| line.starts_with("curl ")).count(), 1);
+    let (address, demo) = parse_curl_line(&line);
+    let response = demo.request(address, "GET", "keys/greeting", &[], b"");
+    assert_eq!(response.expect("an answer").text(), "hello");
+
+    let stdout = member.stdout();
+    let (_, data) = stdout.split_once("data in ").expect("the directory");
+    let (data, _) = data.split_once(" (").expect("its end");
+    assert!(std::path::Path::new(data).exists(), "{data}");
+    let (status, elapsed) = member.terminate();
+    assert_eq!(status.code(), Some(0));
+    time_limit::check("shutdown of a dev member", elapsed, Duration::from_secs(5));
+    assert!(!std::path::Path::new(data).exists(), "{data} is still there");
+}
+
+/// covers row 107
+#[test]
+fn member_starts_with_only_name_and_address() {
+    let logs = temp_dir();
+    let mut member = Member::kvnode(logs.path(), "a", &["--name", "a", "--listen", "localhost:0"]);
+    assert_eq!(request_key(&member.demo(), "PUT", b"1").status, 201);
+    assert!(logs.path().join("kvnode-a/identity.json").exists());
+    assert_eq!(member.terminate().0.code(), Some(0));
+    let mut restarted = Member::kvnode(logs.path(), "again", &["--name", "a", "--listen", "localhost:0"]);
+    assert_eq!(request_key(&restarted.demo(), "GET", b"").text(), "1");
+}
+
+/// covers row 38
+#[test]
+fn in_memory_data_is_removed_on_exit() {
+    let logs = temp_dir();
+    let arguments = ["--name", "a", "--engine", "memory", "--listen", "127.0.0.1:0"];
+    for name in ["first", "again"] {
+        let mut member = Member::kvnode(logs.path(), name, &arguments);
+        let demo = member.demo();
+        assert_eq!(request_key(&demo, "GET", b"").status, 404, "{name}");
+        assert_eq!(request_key(&demo, "PUT", b"1").status, 201, "{name}");
+        let stdout = member.stdout();
+        let (data, _) = stdout
+            .split_once("data in ")
+            .and_then(|(_, data)| data.split_once(" (gone when this process ends)"))
+            .expect("its fate");
+        assert!(Path::new(data).exists() && !logs.path().join("kvnode-a").exists(), "{data}");
+        assert_eq!(member.terminate().0.code(), Some(0));
+        assert!(!Path::new(data).exists(), "{data} is still there");
+    }
+    let refused = kvnode(&["--name=a", "--engine=memory", "--data-dir=a"]);
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(message.contains("dataDir: does not go together with engine"), "{message}");
+}
+
+/// covers row 73
+#[test]
+fn acknowledged_writes_survive_repeated_sigkill() {
+    let logs = temp_dir();
+    let mut first_token = None;
+    for round in 0..3_u32 {
+        let mut member = Member::dev(logs.path(), &format!("round{round}"), &[]);
+        let (address, demo) = member.demo();
+        // The key that signs tokens is kept too: a token goes on to work.
+        let demo = (address, first_token.get_or_insert(demo).clone());
+        if round > 0 {
+            assert_eq!(request_key(&demo, "GET", b"").text(), format!("value {}", round - 1));
+        }
+        let put = request_key(&demo, "PUT", format!("value {round}").as_bytes());
+        assert_eq!(put.status, if round == 0 { 201 } else { 204 }, "{put:?}");
+        assert_eq!(member.kill().code(), None, "killed, not ended");
+    }
+}
+
+/// covers rows 25, 41, 122
+#[test]
+fn health_and_metrics_have_their_own_ports() {
+    let logs = temp_dir();
+    let ports = ["--health-listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:0"];
+    let mut member = Member::dev(logs.path(), "dev", &[&ports[..], &["--log-level", "info"]].concat());
+    let mut demo = member.demo();
+    let health = member.logged_address("health");
+    for path in ["/livez", "/readyz", "/startupz"] {
+        let response = get(health, path);
+        assert_eq!((response.status, response.text().as_str()), (200, "ok\n"), "{path}");
+        assert_eq!(get(demo.0, path).status, 404, "{path} on the data port");
+    }
+    for path in ["/", "/metrics", "/api/v1/whoami"] {
+        let response = get(health, path);
+        assert_eq!(response.status, 404, "{path}");
+        assert_eq!(response.header("content-type"), Some("application/problem+json"), "{path}");
+    }
+    let response = request(health, "POST", "/livez", &[], b"").expect("an answer");
+    response.assert_refused(405, "method-not-allowed");
+
+    assert_eq!(request_key(&demo, "PUT", b"x").status, 201);
+    demo.1.token = "nonsense".to_owned();
+    assert_eq!(request_key(&demo, "GET", b"").status, 401);
+    let metrics = get(member.logged_address("metrics"), "/metrics");
+    assert_eq!(metrics.status, 200);
+    let text = metrics.text();
+    for part in [
+        "kvfleet_raft_is_leader 1",
+        "kvfleet_ready 1",
+        "kvfleet_log_fsyncs_total",
+        "method=\"PUT\",status=\"201\"",
+        "code=\"token-invalid\"",
+    ] {
+        assert!(text.contains(part), "`{part}` is missing in:\n{text}");
+    }
+}
+
+#[test]
+fn second_process_waits_for_lock_and_handles_sigterm() {
+    let logs = temp_dir();
+    let mut first = Member::dev(logs.path(), "first", &[]);
+    first.curl_line();
+    let start_waiting = |name: &str| {
+        let member = Member::dev(logs.path(), name, &[]);
+        eventually("the line about waiting", || {
+            member.stderr().contains("another process uses the data directory").then_some(())
+        });
+        member
+    };
+    let (status, elapsed) = start_waiting("second").terminate();
+    assert_eq!(status.code(), Some(0));
+    time_limit::check("shutdown while waiting for the data directory", elapsed, Duration::from_secs(2));
+
+    let mut third = start_waiting("third");
+    first.kill();
+    third.curl_line();
+}
+
+#[test]
+fn port_in_use_is_named_in_error() {
+    let logs = temp_dir();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = taken.local_addr().expect("its address").to_string();
+    let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--listen", &address]);
+    assert_eq!(member.wait().code(), Some(1));
+    let stderr = member.stderr();
+    assert!(stderr.contains(&format!("listen: cannot listen on {address}")), "{stderr}");
+}
+
+/// covers row 119
+#[test]
+fn data_directory_of_another_cluster_fails_startup() {
+    let logs = temp_dir();
+    let mut single = Member::dev(logs.path(), "alone", &[]);
+    single.curl_line();
+    assert_eq!(single.terminate().0.code(), Some(0));
+    let other = "00000000-0000-4000-8000-00000000000f";
+    std::fs::rename(logs.path().join("data/certs"), logs.path().join("certs")).expect("moved");
+    let mut member = Member::in_cluster(logs.path(), other, ["a", "data"], free_ports(5), &[]);
+    assert_eq!(member.wait().code(), Some(1));
+    let stderr = member.stderr();
+    assert!(stderr.contains("belongs to cluster") && stderr.contains(other), "{stderr}");
+}
+
+/// covers row 18
+#[test]
+fn json_log_has_tenant_code_and_trace_id() {
+    let logs = temp_dir();
+    let mut member = Member::dev(logs.path(), "dev", &["--log-format", "json", "--log-level", "info"]);
+    let (data, demo) = member.demo();
+    let refused = demo.request(data, "GET", "keys/a?misspelled=1", &[], b"").expect("an answer");
+    assert_eq!(refused.status, 400);
+    let trace = refused.json()["trace_id"].as_str().expect("a trace id").to_owned();
+    eventually("a line with the trace id", || {
+        let stderr = member.stderr();
+        let parsed = stderr
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("no JSON: {line}")));
+        let lines: Vec<Value> = parsed.collect();
+        let line = lines.into_iter().find(|line| line["trace_id"] == trace.as_str())?;
+        assert!(line["code"] == "invalid-parameter" && line["tenant"] == "demo", "{line}");
+        Some(())
+    });
+    assert!(!member.stderr().contains(&demo.token), "the token is in the log");
+}

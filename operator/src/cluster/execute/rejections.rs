@@ -1,0 +1,171 @@
+//! What the leader refused, and when it is asked again.
+//!
+//! In: refusals. Out: the same words, without a call, until the next one is due. A call costs the leader a ping of every member, a release
+//! a read barrier and up to an election time, and what it says holds figures that move: so the pause doubles from one refusal to the next.
+//! One refusal per cluster is kept. Absent: the calls.
+
+use std::time::{Duration, Instant};
+
+use kvfleet_client::admin;
+use kvfleet_crds::conditions::Reason;
+
+use crate::{
+    cluster::plan::membership::Action,
+    error::{Error, chain},
+};
+
+/// What time can alter is asked for again after this, and then after twice as long …
+const SHORT_BACKOFF: Duration = Duration::from_millis(500);
+/// … up to this.
+const MAX_SHORT_BACKOFF: Duration = Duration::from_secs(10);
+/// The same for a release, and for what only a person or another member can alter.
+const LONG_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_LONG_BACKOFF: Duration = Duration::from_secs(30);
+
+/// What the leader refused last.
+#[derive(Debug, Default)]
+pub struct RejectionBackoff(Option<Rejection>);
+
+#[derive(Debug)]
+struct Rejection {
+    action: Action,
+    /// Another leader may see it differently.
+    leader: String,
+    /// Whether time alone cannot alter it.
+    is_permanent: bool,
+    message: String,
+    retries: u32,
+    retry_at: Instant,
+}
+
+impl RejectionBackoff {
+    /// The refusal of this act, while it is too early to ask again.
+    pub fn active(&self, action: &Action, leader: &str, now: Instant) -> Option<Error> {
+        let rejection = self.0.as_ref().filter(|rejection| rejection.matches(action, leader))?;
+        (now < rejection.retry_at).then(|| rejection.error())
+    }
+
+    /// Keeps a refusal; its words are what a person must see while it lasts.
+    pub fn record(&mut self, action: &Action, leader: &str, error: &admin::Error, now: Instant) -> Error {
+        // The leader may say "not now" to a release for as long as it likes.
+        let is_release = matches!(action, Action::Release { .. });
+        let is_permanent = !is_release && !error.is_retryable();
+        let previous = self.0.take().filter(|rejection| rejection.matches(action, leader));
+        let retries = previous.map_or(0, |rejection| rejection.retries.saturating_add(1));
+        let (initial, max) = match is_release || is_permanent {
+            true => (LONG_BACKOFF, MAX_LONG_BACKOFF),
+            false => (SHORT_BACKOFF, MAX_SHORT_BACKOFF),
+        };
+        let rejection = self.0.insert(Rejection {
+            action: action.clone(),
+            leader: leader.to_owned(),
+            is_permanent,
+            message: format!("{action}: {}", chain(error)),
+            retries,
+            retry_at: now + initial.saturating_mul(1 << retries.min(6)).min(max),
+        });
+        rejection.error()
+    }
+
+    /// The last call was carried out.
+    pub fn reset(&mut self) {
+        self.0 = None;
+    }
+}
+
+impl Rejection {
+    fn matches(&self, action: &Action, leader: &str) -> bool {
+        self.action == *action && self.leader == leader
+    }
+
+    fn error(&self) -> Error {
+        match self.is_permanent {
+            true => Error::Halted {
+                reason: Reason::CHANGE_REFUSED,
+                message: self.message.clone(),
+            },
+            false => Error::Pending(self.message.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvfleet_api::{Code, Problem};
+
+    use super::*;
+    use crate::error::ErrorKind;
+
+    fn rejection(retryable: bool) -> admin::Error {
+        let mut problem = Problem::new(Code::Conflict, "the name is taken", "t");
+        problem.retryable = retryable;
+        admin::Error::Refused(Box::new(problem))
+    }
+
+    fn remove() -> Action {
+        Action::Remove {
+            pod: "p1".to_owned(),
+            id: 12,
+        }
+    }
+
+    /// The pauses in which the act is not asked for again, as often as it is refused.
+    fn delays(action: &Action, retryable: bool) -> Vec<Duration> {
+        let (mut backoff, mut now) = (RejectionBackoff::default(), Instant::now());
+        let mut delays = Vec::new();
+        for _ in 0..8 {
+            backoff.record(action, "p0", &rejection(retryable), now);
+            let mut delay = Duration::ZERO;
+            while backoff.active(action, "p0", now + delay).is_some() {
+                delay += Duration::from_millis(500);
+            }
+            delays.push(delay);
+            now += delay;
+        }
+        delays
+    }
+
+    #[test]
+    fn retry_delay_doubles_up_to_limit() {
+        let seconds = |list: [f64; 8]| list.map(Duration::from_secs_f64).to_vec();
+        assert_eq!(delays(&remove(), true), seconds([0.5, 1.0, 2.0, 4.0, 8.0, 10.0, 10.0, 10.0]));
+        let slow = seconds([1.0, 2.0, 4.0, 8.0, 16.0, 30.0, 30.0, 30.0]);
+        assert_eq!(delays(&remove(), false), slow);
+        let release = Action::Release { pod: "p1".to_owned() };
+        assert_eq!(delays(&release, true), slow);
+        assert_eq!(delays(&release, false), slow);
+    }
+
+    #[test]
+    fn permanent_rejection_halts_with_its_message() {
+        let mut backoff = RejectionBackoff::default();
+        let now = Instant::now();
+        let error = backoff.record(&remove(), "p0", &rejection(false), now);
+        assert_eq!(error.kind(), ErrorKind::Permanent);
+        assert!(
+            error.to_string().contains("taking p1 out of the group: the name is taken"),
+            "{error}"
+        );
+        assert!(matches!(error, Error::Halted { reason, .. } if reason == Reason::CHANGE_REFUSED));
+        // The same words while it is not asked again.
+        assert_eq!(backoff.active(&remove(), "p0", now).unwrap().to_string(), error.to_string());
+
+        let error = backoff.record(&remove(), "p0", &rejection(true), now);
+        assert_eq!(error.kind(), ErrorKind::Pending);
+        // The leader's "not now" to a release is not final.
+        let release = Action::Release { pod: "p1".to_owned() };
+        assert_eq!(backoff.record(&release, "p0", &rejection(false), now).kind(), ErrorKind::Pending);
+    }
+
+    #[test]
+    fn other_action_or_leader_skips_backoff() {
+        let mut backoff = RejectionBackoff::default();
+        let now = Instant::now();
+        backoff.record(&remove(), "p0", &rejection(false), now);
+        assert!(backoff.active(&remove(), "p1", now).is_none());
+        let other = Action::Release { pod: "p1".to_owned() };
+        assert!(backoff.active(&other, "p0", now).is_none());
+        backoff.reset();
+        assert!(backoff.active(&remove(), "p0", now).is_none());
+    }
+}

@@ -1,0 +1,197 @@
+//! The one writer of the StatefulSet.
+//!
+//! In: the set as it is to be, and as it was seen. Out: the API server holds it, without what was added by hand. Absent: the decision.
+
+use k8s_openapi::{
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{Pod, PodTemplateSpec},
+    },
+    apimachinery::pkg::api::resource::Quantity,
+};
+use kube::{
+    Api, ResourceExt,
+    api::{ListParams, Patch, PatchParams},
+    core::{PartialObjectMeta, Selector},
+    runtime::events::EventType,
+};
+use kvfleet_crds::names::{LABEL_MANAGED_BY, MANAGER};
+use serde_json::{Value, json};
+
+use crate::{
+    cluster::observe::{
+        Observed,
+        pods::{ANNOTATION_EDITED, ANNOTATION_RESTART},
+        stateful_set::{ANNOTATION_RESTARTED_AT, StatefulSetInfo},
+    },
+    error::Error,
+    runtime::{
+        apply::{apply, difference, was_applied},
+        context::Context,
+    },
+};
+
+/// The claim template of a set cannot be changed: another size has to wait until the set is made again.
+pub fn keep_claim_size(desired: &mut StatefulSet, info: Option<&StatefulSetInfo>) {
+    let claim = desired
+        .spec
+        .as_mut()
+        .and_then(|spec| spec.volume_claim_templates.as_mut()?.first_mut());
+    let size = claim.and_then(|claim| claim.spec.as_mut()?.resources.as_mut()?.requests.as_mut()?.get_mut("storage"));
+    if let (Some(size), Some(current_size)) = (size, info.and_then(|info| info.claim_size.clone())) {
+        *size = Quantity(current_size);
+    }
+}
+
+/// Whether it has to be written.
+///
+/// # Errors
+/// [`Error::NotOwned`]; [`Error::Kubernetes`].
+pub async fn differs(context: &Context, desired: &StatefulSet, info: Option<&StatefulSetInfo>) -> Result<bool, Error> {
+    Ok(difference(context, desired).await?.is_some() || info.is_none_or(|info| info.edited))
+}
+
+/// Writes a set that [`differs`] has found to be ours. A `kubectl rollout restart` moves from the template to the pods, where it outlasts
+/// the set and the operator.
+///
+/// # Errors
+/// [`Error::NotOwned`]; [`Error::Kubernetes`].
+pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet, info: &mut Option<StatefulSetInfo>) -> Result<(), Error> {
+    // Only where another manager owns fields: a webhook that has changed since the last write is no edit, and restarts nothing.
+    if let Some(info) = info.as_mut().filter(|info| info.edited) {
+        let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
+        let failed = || Error::kubernetes(format!("put back StatefulSet {namespace}/{name}"));
+        let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
+        let live = api.get(&name).await.map_err(failed())?;
+        if live.uid() != info.uid {
+            return Err(Error::Stale);
+        }
+        // The marks come first: afterwards nothing tells that the template was edited.
+        Box::pin(mark_edited_pods(context, desired, &live)).await?;
+        // `podAnnotations` may have the same key.
+        let from_spec = desired
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.template.metadata.as_ref()?.annotations.as_ref()?.get(ANNOTATION_RESTARTED_AT));
+        let restarted_at = StatefulSetInfo::of(&live).restarted_at.filter(|value| Some(value) != from_spec);
+        if let Some(restarted_at) = &restarted_at {
+            let selector = Selector::from_iter(observed.names().shard_labels(observed.shard));
+            let is_older = |pod: &PartialObjectMeta<Pod>| pod.annotations().get(ANNOTATION_RESTARTED_AT) != Some(restarted_at);
+            mark_pods(context, &namespace, &selector.to_string(), ANNOTATION_RESTART, is_older).await?;
+        }
+        let mut patch = revert_patch(desired, &live);
+        // A restart that is requested after the read must not be overwritten.
+        if let Some(Value::Object(metadata)) = patch.get_mut("metadata") {
+            metadata.insert("resourceVersion".to_owned(), json!(live.resource_version()));
+        }
+        let stored = api.patch(&name, &PatchParams::apply(MANAGER), &Patch::Strategic(patch)).await;
+        *info = StatefulSetInfo {
+            edited: false,
+            ..StatefulSetInfo::of(&stored.map_err(failed())?)
+        };
+        if restarted_at.is_some() {
+            let note = format!("a restart of StatefulSet {name} was requested: its members restart one at a time, like in any rollout");
+            let cluster = observed.cluster.as_ref();
+            context.event(cluster, EventType::Normal, "RestartRequested", "Restart", note).await;
+        }
+    }
+    Box::pin(apply(context, desired.clone())).await
+}
+
+/// A strategic merge patch that replaces the spec.
+fn revert_patch(desired: &StatefulSet, live: &StatefulSet) -> Value {
+    let mut spec = json!(desired.spec);
+    if let Some(spec) = spec.as_object_mut() {
+        spec.insert("$patch".to_owned(), json!("replace"));
+    }
+    json!({"metadata": {"uid": live.uid()}, "spec": spec})
+}
+
+/// Pods of an edited template bear the spec's hash like any other. The mark makes them outdated, and a rollout restarts them.
+async fn mark_edited_pods(context: &Context, desired: &StatefulSet, live: &StatefulSet) -> Result<(), Error> {
+    // What the operator itself renders differently restarts nothing.
+    if !was_applied(live, desired) {
+        return Ok(());
+    }
+    let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
+    let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
+    // A dry run fills in the defaults, and what webhooks add.
+    let patch = Patch::Strategic(revert_patch(desired, live));
+    let reverted = sets.patch(&name, &PatchParams::apply(MANAGER).dry_run(), &patch).await;
+    let reverted = reverted.map_err(Error::kubernetes(format!("put back StatefulSet {namespace}/{name}")))?;
+    let Some(revision) = edited_revision(live, &reverted) else {
+        return Ok(());
+    };
+    let selector = format!("controller-revision-hash={revision},{LABEL_MANAGED_BY}={MANAGER}");
+    mark_pods(context, &namespace, &selector, ANNOTATION_EDITED, |_| true).await
+}
+
+/// Annotates the selected pods that pass `filter`. They are listed uncached, because the cache may lack a new one.
+async fn mark_pods(
+    context: &Context,
+    namespace: &str,
+    selector: &str,
+    annotation: &str,
+    filter: impl Fn(&PartialObjectMeta<Pod>) -> bool,
+) -> Result<(), Error> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
+    let pods = api.list_metadata(&ListParams::default().labels(selector)).await;
+    for pod in pods.map_err(Error::kubernetes("list the members' pods"))? {
+        if filter(&pod) && !pod.annotations().contains_key(annotation) {
+            let mark = json!({ "metadata": { "resourceVersion": pod.resource_version(), "annotations": { annotation: "true" } } });
+            let name = pod.name_any();
+            let marked = api.patch_metadata(&name, &PatchParams::default(), &Patch::Merge(mark)).await;
+            marked.map_err(Error::kubernetes(format!("mark Pod {namespace}/{name} for a restart")))?;
+        }
+    }
+    Ok(())
+}
+
+/// The pod template without the annotation of `kubectl rollout restart`, which changes nothing in a pod.
+fn template(set: &StatefulSet) -> Option<PodTemplateSpec> {
+    let mut template = set.spec.as_ref()?.template.clone();
+    if let Some(annotations) = template.metadata.as_mut().and_then(|metadata| metadata.annotations.as_mut()) {
+        annotations.remove(ANNOTATION_RESTARTED_AT);
+    }
+    Some(template)
+}
+
+/// The label of the pods of a template that is not the sound one. Until Kubernetes has seen the edit, status names that of the sound pods.
+fn edited_revision(live: &StatefulSet, reverted: &StatefulSet) -> Option<String> {
+    let status = live
+        .status
+        .as_ref()
+        .filter(|status| status.observed_generation == live.metadata.generation)?;
+    let is_edited = template(live)? != template(reverted)?;
+    status.update_revision.clone().filter(|_| is_edited)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{
+        fixtures::observed,
+        observe::pods::{is_outdated, pod_info},
+    };
+
+    #[test]
+    fn only_pods_of_edited_template_are_outdated() {
+        let set = |replicas: u32, class: &str, observed_generation: u32| -> StatefulSet {
+            let spec = json!({ "replicas": replicas, "template": { "spec": { "priorityClassName": class } } });
+            let status = json!({ "observedGeneration": observed_generation, "updateRevision": "r" });
+            serde_json::from_value(json!({ "metadata": { "generation": 2 }, "spec": spec, "status": status })).unwrap()
+        };
+        for (live, revision) in [
+            (set(3, "edit", 2), Some("r")),
+            (set(3, "edit", 1), None),
+            (set(5, "sound", 2), None),
+        ] {
+            assert_eq!(edited_revision(&live, &set(3, "sound", 2)).as_deref(), revision);
+        }
+        for (annotation, outdated) in [(ANNOTATION_EDITED, true), ("another", false)] {
+            let pod = json!({ "metadata": { "annotations": { "kvfleet.dev/spec-hash": "h", annotation: "true" } } });
+            let info = pod_info(&serde_json::from_value(pod).unwrap(), None);
+            assert_eq!(is_outdated(&observed("{storage: {size: 1Gi}}"), &info, "h"), outdated);
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! What keeps pods from being made, scheduled or started, in the words of those who know.
+//!
+//! In: the pods as seen, and, where they do not tell enough, the latest warnings about the StatefulSet, a pod or its claim. Out: an
+//! [`PodBlocker`] for each pod that does not run. A cluster whose pods run costs no request; another costs at most one list of [`MAX_EVENTS`]
+//! events for its StatefulSet and two requests for each of its seven pods, every [`RECHECK_INTERVAL`]. Absent: any deed.
+
+use std::time::{Duration, Instant};
+
+use k8s_openapi::{
+    api::core::v1::{Event, Pod},
+    jiff::Timestamp,
+};
+use kube::{Api, ResourceExt, api::ListParams};
+use kvfleet_crds::names::ClusterNames;
+
+use super::{Member, Observed, labels::command_to_restore, pod_state::PodState};
+use crate::{error::chain, runtime::context::Context};
+
+/// How long pods may take before it is asked what keeps them: most starts are over by then.
+const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// How often it is asked.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(4);
+/// How many warnings are read of one object: the API server counts repetitions in one.
+const MAX_EVENTS: u32 = 20;
+/// An older warning tells of something that is over: the StatefulSet's controller tries again within 17 minutes.
+const MAX_EVENT_AGE_SECONDS: i64 = 20 * 60;
+/// Warnings of one cause come in a burst, one for each pod.
+const BURST_SECONDS: i64 = 30;
+
+/// What keeps a pod from running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodBlocker {
+    pub pod: String,
+    pub cause: String,
+}
+
+/// What is remembered between two looks.
+#[derive(Debug, Default)]
+pub struct BlockerCache {
+    /// Since when a pod has not been running.
+    since: Option<Instant>,
+    /// When it was last asked, and the answers.
+    cached: Option<(Instant, Vec<PodBlocker>)>,
+}
+
+impl BlockerCache {
+    /// What was found when it was last asked.
+    pub fn last_found(&self) -> &[PodBlocker] {
+        self.cached.as_ref().map_or(&[], |(_, blockers)| blockers)
+    }
+}
+
+/// The first `wanted` pods that do not run, and why. None while that is as short as an ordinary start.
+pub async fn find(context: &Context, observed: &Observed, count: u32, cache: &mut BlockerCache) -> Vec<PodBlocker> {
+    let pending: Vec<&Member> = not_running(observed, count).collect();
+    if pending.is_empty() {
+        *cache = BlockerCache::default();
+        return Vec::new();
+    }
+    let since = *cache.since.get_or_insert_with(Instant::now);
+    if since.elapsed() < STARTUP_GRACE_PERIOD {
+        return Vec::new();
+    }
+    match &cache.cached {
+        Some((at, blockers)) if at.elapsed() < RECHECK_INTERVAL => {
+            // One that runs by now is not kept any more, whatever was found a moment ago.
+            let is_pending = |blocker: &&PodBlocker| pending.iter().any(|member| member.pod == blocker.pod);
+            blockers.iter().filter(is_pending).cloned().collect()
+        }
+        _ => {
+            let found = diagnose(context, observed, &pending).await;
+            cache.cached = Some((Instant::now(), found.clone()));
+            found
+        }
+    }
+}
+
+/// Those that are not running and not on their way out.
+fn not_running(observed: &Observed, count: u32) -> impl Iterator<Item = &Member> {
+    let count = usize::try_from(count).unwrap_or(usize::MAX);
+    observed.members.iter().take(count).filter(|member| match &member.pod_info {
+        None => true,
+        Some(pod) => !pod.deleting && pod.state != PodState::Running,
+    })
+}
+
+async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -> Vec<PodBlocker> {
+    let (namespace, names) = (observed.namespace(), observed.names());
+    let warnings = async |kind: &str, name: &str, uid: Option<&str>| latest_warning(context, &namespace, kind, name, uid).await;
+    let mut set_warning: Option<Option<String>> = None;
+    let mut found = Vec::new();
+    for member in pending {
+        let cause = match member.pod_info.as_ref().map(|pod| (&pod.state, pod.uid.as_deref())) {
+            None if let Some(cause) = unlabelled(context, observed, &member.pod).await => Some(cause),
+            // Its controller says why it is not made; the same for all.
+            None => {
+                if set_warning.is_none() {
+                    let set = (namespace.clone(), names.stateful_set(names.shard()));
+                    let uid = context.caches.stateful_set(&set).and_then(|set| set.uid());
+                    set_warning = Some(warnings("StatefulSet", &set.1, uid.as_deref()).await);
+                }
+                set_warning.clone().flatten()
+            }
+            Some((PodState::Starting, uid)) => warnings("Pod", &member.pod, uid).await,
+            Some((PodState::Blocked(cause), _)) if cause.contains("PersistentVolumeClaim") => {
+                let claim = ClusterNames::claim_of(&member.pod);
+                let claim_warning = warnings("PersistentVolumeClaim", &claim, None).await;
+                Some(claim_warning.map_or_else(|| cause.clone(), |claim_warning| format!("{cause}; {claim}: {claim_warning}")))
+            }
+            Some((PodState::Blocked(cause), _)) => Some(cause.clone()),
+            Some((PodState::Running, _)) => None,
+        };
+        found.extend(cause.map(|cause| PodBlocker {
+            pod: member.pod.clone(),
+            cause,
+        }));
+    }
+    found
+}
+
+/// A pod that has lost a label is in no cache, and its name keeps the StatefulSet from making another.
+async fn unlabelled(context: &Context, observed: &Observed, pod: &str) -> Option<String> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
+    let live = api.get_metadata_opt(pod).await.ok()??;
+    let command = command_to_restore("pod", &live, &observed.names().shard_labels(observed.shard))?;
+    Some(format!(
+        "a pod of this name lacks the labels of a member: if it is one, run `{command}`"
+    ))
+}
+
+/// The latest warning about an object.
+async fn latest_warning(context: &Context, namespace: &str, kind: &str, name: &str, uid: Option<&str>) -> Option<String> {
+    let mut selector = format!("type=Warning,involvedObject.kind={kind},involvedObject.name={name}");
+    if let Some(uid) = uid {
+        selector.push_str(&format!(",involvedObject.uid={uid}"));
+    }
+    let api: Api<Event> = Api::namespaced(context.client.clone(), namespace);
+    match api.list(&ListParams::default().fields(&selector).limit(MAX_EVENTS)).await {
+        Ok(events) => latest(&events.items, Timestamp::now()),
+        Err(error) => {
+            tracing::debug!(namespace, kind, name, error = %chain(&error), "its events cannot be read");
+            None
+        }
+    }
+}
+
+/// Of those that came together with the last one, always the same, so that status does not change with each repetition. `Failed` is left out:
+/// that the kubelet cannot pull, make or start a container stands in the pod's own status a moment later, and in better words.
+fn latest(events: &[Event], now: Timestamp) -> Option<String> {
+    let relevant: Vec<&Event> = events.iter().filter(|event| event.reason.as_deref() != Some("Failed")).collect();
+    let at = |event: &Event| {
+        let series = event.series.as_ref().and_then(|series| series.last_observed_time.as_ref());
+        let once = event.event_time.as_ref();
+        let last = event.last_timestamp.as_ref().map(|time| time.0.as_second());
+        [series.map(|time| time.0.as_second()), once.map(|time| time.0.as_second()), last]
+            .into_iter()
+            .flatten()
+            .max()
+            .unwrap_or(i64::MIN)
+    };
+    let last = relevant
+        .iter()
+        .map(|event| at(event))
+        .max()
+        .filter(|last| now.as_second() - last <= MAX_EVENT_AGE_SECONDS)?;
+    let burst = relevant.iter().filter(|event| last - at(event) <= BURST_SECONDS);
+    burst
+        .filter_map(|event| event.message.clone())
+        .filter(|message| !message.is_empty())
+        .min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn event(message: &str, at: &str) -> Event {
+        serde_yaml::from_str(&format!(
+            "{{metadata: {{name: e}}, involvedObject: {{}}, message: '{message}', lastTimestamp: '{at}'}}"
+        ))
+        .unwrap()
+    }
+
+    #[test]
+    fn only_latest_recent_burst_of_warnings_counts() {
+        let now: Timestamp = "2026-01-01T01:00:00Z".parse().unwrap();
+        let events = [
+            event("a: over", "2026-01-01T00:50:00Z"),
+            event("c: second of the burst", "2026-01-01T00:59:01Z"),
+            event("b: first of the burst", "2026-01-01T00:59:00Z"),
+        ];
+        assert_eq!(latest(&events, now).as_deref(), Some("b: first of the burst"));
+        assert_eq!(latest(&[event("old", "2026-01-01T00:30:00Z")], now), None);
+        assert_eq!(latest(&[], now), None);
+        let mut failed = event("Error: ErrImagePull", "2026-01-01T00:59:30Z");
+        failed.reason = Some("Failed".to_owned());
+        assert_eq!(
+            latest(&[failed, events[1].clone()], now),
+            events[1].message,
+            "the pod's status tells it better"
+        );
+    }
+}

@@ -1,0 +1,126 @@
+//! What matters of the StatefulSet beyond its metadata, which is all that the cache keeps.
+//!
+//! In: the set, read once for each generation of it. Out: [`StatefulSetInfo`]. Absent: what it should be.
+
+use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
+use kube::{Api, ResourceExt};
+use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
+
+use super::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image};
+use crate::{
+    error::Error,
+    runtime::{context::Context, key::Key},
+};
+
+/// The annotation that `kubectl rollout restart` puts into a pod template.
+pub const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Only the operator of 0.1.0 wrote it.
+const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
+
+#[derive(Clone, Debug, Default)]
+pub struct StatefulSetInfo {
+    pub uid: Option<String>,
+    pub generation: Option<i64>,
+    pub deleting: bool,
+    pub replicas: u32,
+    /// What its claim template asks for, which cannot be changed.
+    pub claim_size: Option<String>,
+    /// Whether its spec has fields that the operator did not apply. Applying again would leave them there.
+    pub edited: bool,
+    /// The value of [`ANNOTATION_RESTARTED_AT`], if another manager than the operator has set it.
+    pub restarted_at: Option<String>,
+    /// The hash in its pod template.
+    pub spec_hash: Option<String>,
+    /// The image in its pod template. Admission may have rewritten it, if an operator that wrote no annotation applied the set.
+    pub image: Option<String>,
+    /// The value of [`ANNOTATION_AMOUNTS`] in its pod template.
+    pub amounts: Option<String>,
+    /// The image in its own annotations, while the operator of 0.1.0 is the last that applied it.
+    pub applied_by_0_1: Option<String>,
+}
+
+impl StatefulSetInfo {
+    pub fn of(set: &StatefulSet) -> Self {
+        let spec = set.spec.as_ref();
+        let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
+        let is_applied =
+            |entry: &ManagedFieldsEntry| entry.manager.as_deref() == Some(MANAGER) && entry.operation.as_deref() == Some("Apply");
+        let others = set.metadata.managed_fields.iter().flatten().filter(|entry| !is_applied(entry));
+        let edits: Vec<_> = others.filter_map(|entry| entry.fields_v1.as_ref()?.0.get("f:spec")).collect();
+        let restart = format!(
+            "/f:template/f:metadata/f:annotations/f:{}",
+            ANNOTATION_RESTARTED_AT.replace('/', "~1")
+        );
+        let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
+        // In a template of an earlier operator the request may be months old, and an upgrade must restart nothing.
+        let is_requested = annotation(ANNOTATION_IMAGE).is_some() && edits.iter().any(|fields| fields.pointer(&restart).is_some());
+        let own = set.annotations();
+        StatefulSetInfo {
+            uid: set.metadata.uid.clone(),
+            generation: set.metadata.generation,
+            deleting: set.metadata.deletion_timestamp.is_some(),
+            replicas: spec.and_then(|spec| u32::try_from(spec.replicas?).ok()).unwrap_or_default(),
+            claim_size: claim.and_then(|claim| Some(claim.resources.as_ref()?.requests.as_ref()?.get("storage")?.0.clone())),
+            edited: edits
+                .iter()
+                .filter_map(|fields| fields.as_object())
+                .any(|fields| fields.keys().any(|field| field != "f:replicas")),
+            restarted_at: annotation(ANNOTATION_RESTARTED_AT).filter(|_| is_requested),
+            spec_hash: annotation(ANNOTATION_SPEC_HASH),
+            image: annotation(ANNOTATION_IMAGE).or_else(|| container_image(spec?.template.spec.as_ref()?)),
+            amounts: annotation(ANNOTATION_AMOUNTS),
+            applied_by_0_1: own.get(ANNOTATION_IMAGE).filter(|_| own.contains_key(ANNOTATION_MEMBERS)).cloned(),
+        }
+    }
+}
+
+/// Brings `known` up to date. A set that is not in the cache is asked for too: its labels may have been removed.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn refresh(context: &Context, key: &Key, info: &mut Option<StatefulSetInfo>) -> Result<(), Error> {
+    if let (Some(cached), Some(info)) = (context.caches.stateful_set(key), info.as_mut())
+        && cached.metadata.uid == info.uid
+        && cached
+            .metadata
+            .generation
+            .is_some_and(|generation| Some(generation) <= info.generation)
+    {
+        info.deleting |= cached.metadata.deletion_timestamp.is_some();
+        return Ok(());
+    }
+    let (namespace, name) = key;
+    let live = Api::<StatefulSet>::namespaced(context.client.clone(), namespace)
+        .get_opt(name)
+        .await;
+    *info = live
+        .map_err(Error::kubernetes(format!("read StatefulSet {namespace}/{name}")))?
+        .as_ref()
+        .map(StatefulSetInfo::of);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn restart_counts_only_from_other_manager_on_current_template() {
+        for (manager, operation, other_annotation, expected) in [
+            ("kubectl-rollout", "Update", ANNOTATION_IMAGE, Some("now")),
+            ("kubectl-rollout", "Update", ANNOTATION_SPEC_HASH, None),
+            (MANAGER, "Apply", ANNOTATION_IMAGE, None),
+        ] {
+            let owned = json!({ "f:annotations": { format!("f:{ANNOTATION_RESTARTED_AT}"): {} } });
+            let fields = json!({ "f:spec": { "f:template": { "f:metadata": owned } } });
+            let set = json!({
+                "metadata": { "managedFields": [{ "manager": manager, "operation": operation, "fieldsV1": fields }] },
+                "spec": { "template": { "metadata": { "annotations": { ANNOTATION_RESTARTED_AT: "now", other_annotation: "x" } } } },
+            });
+            let info = StatefulSetInfo::of(&serde_json::from_value(set).unwrap());
+            assert_eq!(info.restarted_at.as_deref(), expected, "{manager} {other_annotation}");
+        }
+    }
+}

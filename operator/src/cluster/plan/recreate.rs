@@ -1,0 +1,158 @@
+//! Pods that were made from an earlier spec and never became ready are made again.
+//!
+//! `OnDelete` protects what a pod may hold: a vote, and a member that others count on. A pod that was never ready, and whose process does
+//! not run or is blank, holds neither, and no edit of the spec would reach it otherwise. In: the pods as seen. Out: which are to be
+//! deleted. Absent: a voter that answers, and a pod that was ready once, unless a rollout has failed in it: restarting those is a rollout's.
+
+use kvfleet_api::admin::MemberState;
+use kvfleet_crds::cluster::Formation;
+
+use super::{group::GroupView, rollout};
+use crate::cluster::observe::{PollResult, Member, Observed, pod_state::PodState};
+use crate::cluster::shard::shard;
+
+/// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
+/// is added. After that the group gets its redundancy back.
+const KEEP_FAILED_POD_SECONDS: i64 = 600;
+
+/// The pods to delete, where those of the present spec have this hash.
+pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
+    let name = |member: &Member| member.pod.clone();
+    let Some(good) = rollout::fallback(observed, spec_hash) else {
+        return stuck_pods(observed, spec_hash).map(name).collect();
+    };
+    let has_hash = |member: &Member, hash: &str| member.pod_info.as_ref().is_some_and(|pod| pod.spec_hash.as_deref() == Some(hash));
+    let is_blocked = |member: &Member| {
+        member
+            .pod_info
+            .as_ref()
+            .is_some_and(|pod| matches!(pod.state, PodState::Blocked(_)) && !pod.deleting)
+    };
+    let members = || observed.members.iter();
+    let is_voter = |member: &Member| {
+        shard(&observed.status).is_some_and(|shard| shard.members.iter().any(|recorded| recorded.voter && recorded.pod == member.pod))
+    };
+    let voters = || members().filter(|member| is_voter(member));
+    let lacks_redundancy = voters().count() < 3 || voters().filter(|member| !member.is_pod_ready()).count() > 1;
+    let is_expired = rollout::stuck(observed).is_some_and(|stuck| rollout::age(observed, stuck.since.0) >= KEEP_FAILED_POD_SECONDS);
+    let has_failed = |member: &&Member| {
+        let never_ran = member.pod_info.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
+        let is_disposable = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
+        let is_down = is_blocked(member) || is_overdue(observed, member);
+        // A process that runs may be replaying a long log, and gets all of its time.
+        has_hash(member, spec_hash) && is_disposable && is_down && (is_expired || (lacks_redundancy && is_voter(member) && (never_ran || is_blocked(member))))
+    };
+    let earlier = stuck_pods(observed, &good.hash).filter(|member| !has_hash(member, spec_hash));
+    earlier.chain(members().filter(has_failed)).map(name).collect()
+}
+
+fn stuck_pods<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item = &'a Member> {
+    let formation = observed.formation();
+    observed.members.iter().filter(move |member| {
+        let Some(pod) = &member.pod_info else { return false };
+        let outdated = pod.spec_hash.as_deref() != Some(spec_hash);
+        // A volume keeps what the last process wrote; memory goes with the pod, and a voter's entries may be in it.
+        let loses_no_data = !observed.cluster.spec.storage.is_in_memory() || pod.never_ran || formation != Formation::Formed;
+        let is_idle = || holds_nothing(member, &pod.state, formation) || is_overdue(observed, member);
+        outdated && pod.never_ready && !pod.deleting && is_idle() && (loses_no_data || member.report.is_some())
+    })
+}
+
+/// It has had its time to start, and neither the operator nor the leader hears it.
+fn is_overdue(observed: &Observed, member: &Member) -> bool {
+    let created = member
+        .pod_info
+        .as_ref()
+        .filter(|pod| pod.never_ready && !pod.deleting)
+        .and_then(|pod| pod.created);
+    let is_reachable = |group: GroupView| group.members.iter().any(|recorded| recorded.pod == member.pod && recorded.reachable);
+    created.is_some_and(|created| rollout::age(observed, created) >= rollout::START_TIMEOUT_SECONDS)
+        && matches!(member.poll_result(), PollResult::NoResponse(_))
+        && !GroupView::of(observed).is_some_and(is_reachable)
+}
+
+fn holds_nothing(member: &Member, state: &PodState, formation: Formation) -> bool {
+    match (&member.report, state) {
+        // Between the intention and the group's first entries its members are blank and yet counted on.
+        (Some(report), _) => report.state == MemberState::Blank && formation != Formation::Intended,
+        (None, PodState::Blocked(_)) => true,
+        // In a group that runs, what is on its way may come back with a vote.
+        (None, PodState::Starting) => formation != Formation::Formed,
+        (None, PodState::Running) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvfleet_api::admin::Role;
+    use kvfleet_crds::cluster::ShardStatus;
+
+    use super::*;
+    use crate::cluster::fixtures::{cluster, observed, pod, report};
+
+    fn observed_with(formation: Formation, state: PodState, never_ready: bool, reported: Option<MemberState>) -> Observed {
+        let mut observed = observed("{storage: {size: 1Gi}}");
+        observed.status.shards = vec![ShardStatus::new(0, formation)];
+        let mut info = pod("old");
+        (info.state, info.never_ready, info.ready) = (state, never_ready, false);
+        observed.members[1].pod_info = Some(info);
+        observed.members[1].report = reported.map(|state| {
+            let mut report = report(1, Role::Follower);
+            report.state = state;
+            report
+        });
+        observed
+    }
+
+    #[test]
+    fn only_never_ready_pod_without_state_is_recreated() {
+        let blocked = || PodState::Blocked("no such image".to_owned());
+        use Formation::{Formed, Intended, Pending};
+        for (formation, state, never_ready, reported, is_recreated) in [
+            (Pending, blocked(), true, None, true),
+            (Formed, blocked(), true, None, true),
+            (Intended, blocked(), true, None, true),
+            (Pending, PodState::Starting, true, None, true),
+            (Formed, PodState::Starting, true, None, false),
+            (Pending, PodState::Running, true, Some(MemberState::Blank), true),
+            (Formed, PodState::Running, true, Some(MemberState::Blank), true),
+            (Intended, PodState::Running, true, Some(MemberState::Blank), false),
+            // It was ready once: a vote that comes back by itself.
+            (Formed, blocked(), false, None, false),
+            // It is in the group, or may be.
+            (Formed, PodState::Running, true, Some(MemberState::Member), false),
+            (Pending, PodState::Running, true, Some(MemberState::Member), false),
+            (Formed, PodState::Running, true, Some(MemberState::Quarantined), false),
+            (Formed, PodState::Running, true, None, false),
+        ] {
+            let observed = observed_with(formation, state.clone(), never_ready, reported);
+            let pods: Vec<&str> = stuck_pods(&observed, "new").map(|member| member.pod.as_str()).collect();
+            let expected: &[&str] = if is_recreated { &["prod-s0-1"] } else { &[] };
+            assert_eq!(pods, expected, "{formation:?} {state:?} {never_ready} {reported:?}");
+        }
+    }
+
+    /// Two such pods may be the majority that has acknowledged something.
+    #[test]
+    fn pod_that_may_hold_in_memory_data_is_kept() {
+        for (formation, never_ran, reported, is_recreated) in [
+            (Formation::Formed, false, None, false),
+            (Formation::Formed, true, None, true),
+            (Formation::Formed, false, Some(MemberState::Blank), true),
+            (Formation::Pending, false, None, true),
+        ] {
+            let mut observed = observed_with(formation, PodState::Blocked("CrashLoopBackOff".to_owned()), true, reported);
+            observed.cluster = cluster("{storage: {size: 1Gi, engine: memory}}").into();
+            observed.members[1].pod_info.as_mut().unwrap().never_ran = never_ran;
+            assert_eq!(stuck_pods(&observed, "new").count() == 1, is_recreated, "{formation:?} {never_ran} {reported:?}");
+        }
+    }
+
+    #[test]
+    fn current_and_terminating_pods_are_kept() {
+        let mut observed = observed_with(Formation::Pending, PodState::Starting, true, None);
+        assert_eq!(stuck_pods(&observed, "old").count(), 0);
+        observed.members[1].pod_info.as_mut().unwrap().deleting = true;
+        assert_eq!(stuck_pods(&observed, "new").count(), 0);
+    }
+}

@@ -1,0 +1,53 @@
+//! How often a cluster is looked at while no watch tells of a change (docs/adr/0032).
+//!
+//! In: how many clusters there are, and for how long nothing has moved. Out: pauses. A small fleet is followed closely; a large one costs
+//! about as much as a middling one. Absent: what a look does.
+
+use std::time::Duration;
+
+/// While something moves.
+const MIN_WAIT_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Below the time for which a connection to a member is kept open, and well below the 30 s within which a lost quorum is named.
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(8);
+const POLLS_PER_SECOND: u32 = 100;
+const MIN_RESYNC_INTERVAL: Duration = Duration::from_secs(8);
+const MAX_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
+const RESYNCS_PER_SECOND: u32 = 4;
+
+/// The pace of a fleet.
+#[derive(Clone, Copy, Debug)]
+pub struct PollInterval {
+    /// Between two questions to a group.
+    pub poll: Duration,
+    /// Between two full looks at a calm cluster.
+    pub resync: Duration,
+}
+
+impl PollInterval {
+    pub fn for_fleet(clusters: usize) -> Self {
+        let base = Duration::from_secs(clusters as u64);
+        PollInterval {
+            poll: (base / POLLS_PER_SECOND).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL),
+            resync: (base / RESYNCS_PER_SECOND).clamp(MIN_RESYNC_INTERVAL, MAX_RESYNC_INTERVAL),
+        }
+    }
+
+    /// The pause of a cluster that has waited for the same thing for `age`: the wait becomes a tenth longer at most.
+    pub fn while_waiting(self, age: Duration) -> Duration {
+        (age / 10).clamp(MIN_WAIT_INTERVAL, self.poll)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::outcome::STATUS_GRACE_PERIOD;
+
+    #[test]
+    fn wait_backs_off_and_lost_quorum_is_reported_within_30_s() {
+        let intervals = [0, 10, 3_600].map(|age| PollInterval::for_fleet(500).while_waiting(Duration::from_secs(age)).as_millis());
+        assert_eq!(intervals, [200, 1_000, 5_000]);
+        assert!(PollInterval::for_fleet(100_000).poll * 2 + STATUS_GRACE_PERIOD < Duration::from_secs(30));
+    }
+}

@@ -1,0 +1,110 @@
+//! The plan, run to its end on a played shard, in words.
+
+use crate::{
+    cluster::{
+        plan::{Step, membership, restart},
+        simulator::{Decision, Simulator},
+    },
+    config::Config,
+    error::Error,
+};
+
+/// More looks than any edit of seven members takes.
+const MAX_RECONCILES: u32 = 1_000;
+/// Nothing that is played takes as many looks, so what is waited for by then does not come by itself.
+const MAX_IDLE_RECONCILES: u32 = 12;
+
+enum Line {
+    Action(String),
+    Wait(String),
+    Skip,
+}
+
+/// What is done, in order, and what is waited for in the end.
+pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<String>, Error> {
+    if sim.cluster.spec.maintenance.paused {
+        return Ok(vec!["stops here: maintenance.paused is true".to_owned()]);
+    }
+    let (mut lines, mut waiting, mut idle) = (Vec::new(), None, 0);
+    for _ in 0..MAX_RECONCILES {
+        let decision = sim.decide(config)?;
+        let held_back = decision.validated.check_held_back(&decision.observed).err();
+        (waiting, idle) = (held_back.map(|error| format!("stops here: {error}")), idle + 1);
+        for step in &decision.steps {
+            match to_line(step, &decision) {
+                Line::Action(text) => {
+                    lines.push(text);
+                    idle = 0;
+                }
+                Line::Wait(text) => waiting = Some(format!("stops here: {text}")),
+                Line::Skip => {}
+            }
+        }
+        if idle == MAX_IDLE_RECONCILES || matches!(decision.steps.last(), Some(Step::Rebuild(_))) {
+            break;
+        }
+        sim.execute(decision, usize::MAX);
+        sim.tick();
+    }
+    lines.extend(waiting);
+    Ok(lines)
+}
+
+fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
+    match step {
+        Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
+        Step::Wait(text) | Step::FormationLost(text) => Line::Wait(text.clone()),
+        Step::StatefulSet if set.info.replicas == 0 => Line::Action("stopping all members; their volumes stay".to_owned()),
+        Step::StatefulSet => {
+            let image = set.image.as_deref().unwrap_or_default();
+            Line::Action(format!("writing the StatefulSet: {} pods, image {image}", set.info.replicas))
+        }
+        Step::Settings => Line::Action("putting the settings in force, without a restart".to_owned()),
+        Step::RecreateBlank(_) => Line::Action("recreating the pods of a group that has lost its data".to_owned()),
+        Step::Initialize { founders, .. } => Line::Action(format!("forming a new, empty group of {}", founders.len())),
+        Step::Fence { pod, fenced: true } => Line::Action(format!("fencing {pod}")),
+        Step::Fence { pod, fenced: false } => Line::Action(format!("returning {pod} to service")),
+        Step::Change(change) => match &change.action {
+            membership::Action::Wait(text) | membership::Action::Halt(text) => Line::Wait(text.clone()),
+            action => Line::Action(action.to_string()),
+        },
+        Step::Restart(restart) => match &restart.action {
+            restart::Action::Wait(_) | restart::Action::Halt(_) => Line::Wait(restart.to_string()),
+            action => Line::Action(
+                restart::Restart {
+                    action: action.clone(),
+                    remaining: Vec::new(),
+                }
+                .to_string(),
+            ),
+        },
+        Step::Volumes(action) if action.is_idle() => Line::Wait(action.to_string()),
+        Step::Volumes(action) => Line::Action(action.to_string()),
+        Step::Rebuild(_) => Line::Action("taking up spec.rebuild: its steps depend on the members' logs, and cannot be previewed".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::fixtures::config;
+
+    /// covers row 129
+    #[test]
+    fn steps_are_listed_until_converged_or_blocked() {
+        let mut sim = Simulator::running(3);
+        let steps = |sim: &Simulator| describe_steps(sim.clone(), &config()).unwrap();
+        assert!(steps(&sim).is_empty());
+        sim.set_tag("2");
+        let expected = [
+            "writing the StatefulSet: 3 pods, image example.org/kvnode:2",
+            "restarting prod-s0-2",
+            "restarting prod-s0-1",
+            "prod-s0-0 hands over its leadership",
+            "restarting prod-s0-0",
+        ];
+        assert_eq!(steps(&sim), expected);
+        sim.edit(|spec| spec.maintenance.fenced_members = vec!["prod-s0-1".to_owned()]);
+        assert!(steps(&sim)[2].starts_with("stops here: the restart of members waits until prod-s0-1"));
+    }
+}

@@ -1,0 +1,234 @@
+//! A shard in memory: Kubernetes and the members, played as far as the plan can tell.
+//!
+//! In: a KvCluster and what exists of it. Out: what the operator's own `validate`, `decide` and `compose` make of that, look after look. The
+//! preview of an edit and the model test run on it. Absent: clients, certificates, and objects that no step writes.
+
+#[cfg(test)]
+mod model;
+mod observation;
+mod steps;
+mod tick;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use k8s_openapi::{
+    api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim},
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::Timestamp,
+};
+use kube::ResourceExt;
+use kvfleet_crds::{KvCluster, KvClusterStatus, names::ClusterNames};
+
+use super::{
+    decide,
+    execute::{stateful_set::keep_claim_size, settings},
+    objects::build,
+    observe::{Observed, PodInfo, pod_state::PodState, stateful_set::StatefulSetInfo},
+    outcome::Outcome,
+    plan::{Step, input::Drift},
+    runnable::or_last_good,
+    status::compose,
+    validate::{Validated, validate},
+};
+use crate::{config::Config, error::Error};
+
+/// Pods, claims and disks are by ordinal.
+#[derive(Clone, Debug)]
+pub struct Simulator {
+    pub cluster: Arc<KvCluster>,
+    pub names: ClusterNames,
+    /// Narrowed to the shard.
+    pub status: KvClusterStatus,
+    pub now: Timestamp,
+    pub set: Option<SimStatefulSet>,
+    pub pods: BTreeMap<u32, PodInfo>,
+    pub claims: BTreeMap<u32, PersistentVolumeClaim>,
+    pub disks: BTreeMap<u32, Disk>,
+    pub group: Vec<SimMember>,
+    pub leader: Option<SimMember>,
+    pub term: u64,
+    /// The group's feature level and the format of its data, which every member knows.
+    pub versions: (u32, u32),
+    /// The images that are release 0.1.0.
+    pub images_of_0_1: BTreeSet<String>,
+    pub settings: settings::AppliedSettings,
+    /// The uids of pods that stay as they are, and do not answer.
+    pub down: BTreeSet<Option<String>>,
+    /// The ordinals whose node is cordoned.
+    cordoned: BTreeSet<u32>,
+    /// Before this, leadership is not moved off a cordoned node again.
+    next_transfer: Timestamp,
+    /// The ordinals whose pod is still on a node that is gone, and since when that is gone.
+    lost_nodes: BTreeMap<u32, Timestamp>,
+    /// The ordinals whose claim is local to a node that is gone.
+    stranded: BTreeSet<u32>,
+    /// Where a pod of this image gets stuck, if it does.
+    pub stuck_state: fn(&str) -> Option<PodState>,
+    serial: u64,
+}
+
+/// A StatefulSet.
+#[derive(Clone, Debug)]
+pub struct SimStatefulSet {
+    pub info: StatefulSetInfo,
+    pub image: Option<String>,
+    claim: Option<PersistentVolumeClaim>,
+}
+
+/// A data directory.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disk {
+    pub id: u64,
+    pub fenced: bool,
+    pub quarantined: bool,
+    /// For how many seconds more it catches up.
+    pub lag_seconds: u32,
+}
+
+/// A member as the group knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SimMember {
+    pub id: u64,
+    pub ordinal: u32,
+    pub voter: bool,
+}
+
+/// What one look has decided. Its writes follow in this order: the record, each step, the status.
+pub struct Decision {
+    pub observed: Observed,
+    pub validated: Validated,
+    pub set: SimStatefulSet,
+    pub steps: Vec<Step>,
+}
+
+impl SimStatefulSet {
+    pub fn of(set: &StatefulSet) -> Self {
+        let (spec, info) = (set.spec.as_ref(), StatefulSetInfo::of(set));
+        SimStatefulSet {
+            image: info.image.clone(),
+            info,
+            claim: spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first().cloned()),
+        }
+    }
+}
+
+impl Simulator {
+    /// Nothing exists but the KvCluster.
+    pub fn new(cluster: KvCluster, shard: u32, now: Timestamp) -> Self {
+        Simulator {
+            names: ClusterNames::new(cluster.name_any()).in_shard(shard),
+            status: super::shard::narrow(cluster.status.clone().unwrap_or_default(), shard),
+            cluster: Arc::new(cluster),
+            now,
+            set: None,
+            pods: BTreeMap::new(),
+            claims: BTreeMap::new(),
+            disks: BTreeMap::new(),
+            group: Vec::new(),
+            leader: None,
+            term: 1,
+            versions: (1, 1),
+            images_of_0_1: BTreeSet::new(),
+            settings: None,
+            down: BTreeSet::new(),
+            cordoned: BTreeSet::new(),
+            next_transfer: now,
+            lost_nodes: BTreeMap::new(),
+            stranded: BTreeSet::new(),
+            stuck_state: |_| None,
+            serial: 0,
+        }
+    }
+
+    /// As `apply::steps` does.
+    ///
+    /// # Errors
+    /// What [`validate`] refuses.
+    pub fn decide(&self, config: &Config) -> Result<Decision, Error> {
+        let mut observed = self.observe();
+        let validated = or_last_good(validate(&observed, config)?, &observed)?;
+        let mut objects = build(&validated);
+        if let Some(last_good) = decide::update_status(&mut observed, &validated, &[]) {
+            objects.stateful_set = build(&last_good).stateful_set;
+        }
+        keep_claim_size(&mut objects.stateful_set, observed.stateful_set.as_ref());
+        let set = SimStatefulSet::of(&objects.stateful_set);
+        let drift = Drift {
+            stateful_set: self
+                .set
+                .as_ref()
+                .is_none_or(|live| (live.info.replicas, &live.info.spec_hash) != (set.info.replicas, &set.info.spec_hash)),
+            settings: self.leader.is_some() && settings::differ(&validated, &self.settings),
+        };
+        let steps = decide::steps(&mut observed, &objects.spec_hash, drift);
+        Ok(Decision {
+            observed,
+            validated,
+            set,
+            steps,
+        })
+    }
+
+    /// Makes the first `writes` writes of a look.
+    pub fn execute(&mut self, mut decision: Decision, writes: usize) {
+        let Some(writes) = writes.checked_sub(1) else { return };
+        self.status = decision.observed.status.clone();
+        for step in decision.steps.iter().take(writes) {
+            self.apply_step(step, &decision);
+        }
+        if writes > decision.steps.len() {
+            decision.observed.status = self.status.clone();
+            let outcome = Outcome {
+                error: decision.validated.check_held_back(&decision.observed).err(),
+                validated: Some(decision.validated),
+                step: decision.steps.pop(),
+                unavailable_for: Duration::MAX,
+                ..Outcome::default()
+            };
+            self.status = compose(&decision.observed, &outcome, false, &Time(self.now));
+        }
+    }
+
+    pub fn pod_name(&self, ordinal: u32) -> String {
+        self.names.pod(self.names.shard(), ordinal)
+    }
+
+    /// An empty data directory, under a new id.
+    pub fn wipe(&mut self, ordinal: u32) -> u64 {
+        self.serial += 1;
+        self.disks.insert(
+            ordinal,
+            Disk {
+                id: self.serial,
+                ..Disk::default()
+            },
+        );
+        self.serial
+    }
+
+    /// The data directory of a pod whose process answers.
+    fn live_disk(&self, ordinal: u32) -> Option<&Disk> {
+        let pod = self.pods.get(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal))?;
+        let works = pod.container_image.as_deref().and_then(self.stuck_state).is_none() && !self.down.contains(&pod.uid);
+        self.disks
+            .get(&ordinal)
+            .filter(|_| works && pod.state == PodState::Running && !pod.deleting)
+    }
+
+    fn is_live(&self, member: &SimMember) -> bool {
+        self.live_disk(member.ordinal)
+            .is_some_and(|disk| disk.id == member.id && !disk.quarantined)
+    }
+
+    fn is_caught_up(&self, member: &SimMember) -> bool {
+        self.is_live(member) && self.disks.get(&member.ordinal).is_some_and(|disk| disk.lag_seconds == 0)
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &SimMember> {
+        self.group.iter().filter(|member| member.voter)
+    }
+}

@@ -1,0 +1,215 @@
+//! Rollouts that fail, wait or are refused, from the edit to the end.
+
+use super::*;
+
+const OLD: &str = "1.0.0";
+
+fn stuck(replicas: i32, tag: &str) -> Simulator {
+    let mut sim = Simulator::running(replicas);
+    sim.set_tag(tag);
+    sim.converge();
+    assert!(
+        sim.ready_text().starts_with("RolloutStuck: the rollout stopped at prod-s0-"),
+        "{}",
+        sim.ready_text()
+    );
+    sim
+}
+
+#[test]
+fn bad_template_stops_at_one_member_until_fixed() {
+    for bad in BAD_TAGS {
+        for fix in [OLD, "2"] {
+            let mut sim = stuck(3, bad);
+            assert_eq!(sim.tags(), [OLD, OLD, bad]);
+            let first = sim.pods[&0].uid.clone();
+            sim.set_tag(fix);
+            assert!(sim.converge() < 30 && sim.ready_text().starts_with("Ready"), "{bad} {fix}");
+            assert_eq!((sim.tags(), sim.pods[&0].uid == first), (vec![fix; 3], fix == OLD));
+        }
+    }
+}
+
+#[test]
+fn pod_lost_during_stuck_rollout_gets_last_good_template() {
+    let mut sim = stuck(3, "blocked");
+    sim.set = None;
+    sim.delete_pod("prod-s0-1");
+    sim.converge();
+    assert_eq!(sim.tags(), [OLD; 3]);
+    assert!(sim.ready_text().contains("no such image"));
+}
+
+#[test]
+fn lost_node_does_not_fail_the_rollout() {
+    // The operator is late for each step of the replacement in turn.
+    for delay in 0..3 {
+        let mut sim = Simulator::running(3);
+        sim.set_tag("2");
+        sim.lose_node(2);
+        sim.run(1 + delay);
+        (0..20).for_each(|_| sim.tick());
+        sim.converge();
+        assert_eq!(sim.tags(), ["2"; 3], "{}", sim.ready_text());
+    }
+}
+
+#[test]
+fn failed_pod_is_rolled_back_after_a_timeout() {
+    assert_eq!(stuck(1, "blocked").tags(), [OLD], "the only one at once");
+    for bad in BAD_TAGS {
+        let mut sim = stuck(3, bad);
+        sim.now += Duration::from_secs(600);
+        sim.converge();
+        assert_eq!(sim.tags(), [OLD; 3]);
+    }
+}
+
+#[test]
+fn rollout_resumes_when_pod_starts_or_spec_changes() {
+    let fixes: [fn(&mut Simulator); 2] = [
+        |sim| sim.pods.get_mut(&2).unwrap().state = PodState::Starting,
+        |sim| sim.edit(|_| ()),
+    ];
+    for fix in fixes {
+        let mut sim = stuck(3, "blocked");
+        sim.stuck_state = |_| None;
+        fix(&mut sim);
+        sim.converge();
+        assert_eq!(sim.tags(), ["blocked"; 3]);
+    }
+}
+
+#[test]
+fn rollout_stops_if_pod_is_not_created() {
+    let mut sim = Simulator::running(3);
+    sim.set_tag("2");
+    for _ in 0..40 {
+        sim.reconcile(ALL);
+        sim.pods.retain(|_, pod| pod.image.as_ref().unwrap().ends_with(OLD));
+    }
+    assert_eq!(sim.tags(), [OLD; 3]);
+    assert!(sim.ready_text().contains("is not created"), "{}", sim.ready_text());
+}
+
+#[test]
+fn image_that_cannot_read_the_data_restarts_no_member() {
+    for (versions, expected, tag) in [
+        ((1, 1), "Ready", OLD),
+        ((2, 1), "has feature level 2", "2"),
+        ((1, 2), "has format 2", "2"),
+    ] {
+        let mut sim = Simulator::running(3);
+        sim.set_tag("2");
+        sim.converge();
+        sim.versions = versions;
+        sim.run(1);
+        sim.set_tag(OLD);
+        sim.converge();
+        sim.delete_pod("prod-s0-1");
+        sim.converge();
+        assert_eq!(sim.tags(), [tag; 3]);
+        assert!(sim.ready_text().contains(expected), "{}", sim.ready_text());
+    }
+}
+
+/// covers row 127
+#[test]
+fn window_delays_rollout_but_not_replacement() {
+    let mut sim = Simulator::running(3);
+    sim.edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "0 2 * * *", "duration": "1h"})).unwrap());
+    sim.set_tag("2");
+    sim.delete_claim(1);
+    let lost = sim.disks[&1].id;
+    sim.converge();
+    assert!(sim.ready_text().contains("maintenance.window") && sim.voters().all(|member| member.id != lost));
+    assert_eq!(sim.tags(), [OLD; 3]);
+    sim.now += Duration::from_secs(2 * 3_600);
+    sim.converge();
+    assert_eq!(sim.tags(), ["2"; 3]);
+}
+
+#[test]
+fn fenced_member_is_not_restarted_and_counts_toward_quorum() {
+    let mut sim = Simulator::running(3);
+    sim.edit(|spec| spec.maintenance.fenced_members = vec!["prod-s0-0".to_owned()]);
+    sim.set_tag("2");
+    sim.converge();
+    assert_eq!(sim.tags(), [OLD; 3]);
+    sim.down.insert(sim.pods[&2].uid.clone());
+    sim.run(3);
+    assert_eq!(find(&sim.status.conditions, ConditionType::AVAILABLE).unwrap().status, "True");
+}
+
+/// The cache of pods and the leader both lag behind an eviction, and the next operator remembers nothing.
+#[test]
+fn eviction_counts_before_it_is_observed() {
+    let mut sim = Simulator::running(5);
+    sim.leader = sim.group.last().copied();
+    sim.pods.get_mut(&1).unwrap().spec_hash = None;
+    let pods = sim.pods.clone();
+    sim.reconcile(2);
+    sim.pods = pods;
+    sim.edit(|spec| spec.replicas = 3);
+    sim.reconcile(ALL);
+    assert_eq!(sim.group.len(), 5);
+}
+
+/// One edit scales out and changes the template, and the new pods have to wait for an autoscaler.
+#[test]
+fn non_voting_pods_are_not_rolled_back_early() {
+    let mut sim = Simulator::running(3);
+    sim.edit(|spec| spec.replicas = 5);
+    sim.set_tag("blocked");
+    sim.run(30);
+    assert_eq!(sim.tags(), [OLD, OLD, OLD, "blocked", "blocked"]);
+}
+
+#[test]
+fn claims_of_a_scale_down_before_formation_are_deleted() {
+    let mut sim = Simulator::from_spec("{replicas: 5, image: {tag: blocked}, storage: {size: 1Gi, retention: {whenScaled: Delete}}}");
+    sim.run(5);
+    assert_eq!(sim.claims.len(), 5);
+    sim.edit(|spec| spec.replicas = 3);
+    sim.set_tag(OLD);
+    sim.converge();
+    assert_eq!(sim.claims.keys().copied().collect::<Vec<_>>(), [0, 1, 2]);
+}
+
+#[test]
+fn claims_are_retained_by_default_and_rejoin_as_new_members() {
+    let mut sim = Simulator::running(5);
+    let removed = sim.disks[&4].id;
+    sim.edit(|spec| spec.replicas = 3);
+    sim.converge();
+    assert_eq!((sim.pods.len(), sim.claims.len()), (3, 5));
+    sim.edit(|spec| spec.replicas = 5);
+    sim.converge();
+    assert_eq!(sim.voters().filter(|member| member.id != removed).count(), 5);
+}
+
+#[test]
+fn only_claims_that_this_operator_scaled_away_are_deleted() {
+    let mut sim = Simulator::running(5);
+    sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (3, WhenScaled::Retain));
+    sim.converge();
+    // An earlier operator kept no such record.
+    assert_eq!(sim.status.shards[0].most_pods.take(), Some(5));
+    sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (1, WhenScaled::Delete));
+    sim.converge();
+    assert_eq!(sim.disks.keys().copied().collect::<Vec<_>>(), [0, 3, 4]);
+}
+
+#[test]
+fn invalid_window_blocks_only_restarts() {
+    let mut sim = Simulator::running(3);
+    sim
+        .edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "* * * * *", "duration": "1h", "timeZone": "Mars"})).unwrap());
+    sim.set_tag("2");
+    sim.delete_claim(1);
+    let lost = sim.disks[&1].id;
+    sim.converge();
+    assert!(sim.voters().all(|member| member.id != lost));
+    assert_eq!(sim.tags(), [OLD; 3]);
+    assert!(crate::cluster::validate::check_window(&sim.cluster.spec, Default::default()).is_err());
+}

@@ -1,0 +1,142 @@
+//! What the operator would see of a [`Simulator`].
+
+use std::sync::Arc;
+
+use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberInfo, MemberState, Role};
+use kvfleet_crds::cluster::Formation;
+
+use super::{SimMember, Simulator};
+use crate::cluster::observe::{Claim, Member, Observed, InfraState, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing};
+
+impl Simulator {
+    pub(super) fn observe(&self) -> Observed {
+        let claims: Vec<Claim> = self.claims.values().cloned().map(Arc::new).collect();
+        let existing = self.pods.keys().next_back().map_or(0, |ordinal| ordinal + 1);
+        let set_info = self.set.as_ref().map(|set| set.info.clone());
+        let (size, slots) = sizing::size_and_slots(
+            &self.cluster,
+            &self.status,
+            &self.names,
+            &claims,
+            set_info.as_ref().map(|set| set.replicas),
+            existing,
+        );
+        let member = |ordinal| Member {
+            pod_info: self.pods.get(&ordinal).cloned(),
+            report: self.report(ordinal),
+            ..Member::empty(self.pod_name(ordinal))
+        };
+        let mut observed = Observed {
+            cluster: self.cluster.clone(),
+            shard: self.names.shard(),
+            siblings: Vec::new(),
+            status: self.status.clone(),
+            claims,
+            infra: self.infra_state(),
+            members: (0..slots).map(member).collect(),
+            size,
+            has_stateful_set: set_info.is_some(),
+            stateful_set: set_info,
+            now: self.now,
+            admin: None,
+            fetch_error: None,
+            restarting: None,
+        };
+        release_0_1::translate(&mut observed);
+        if observed.formation() == Formation::Pending {
+            sizing::fit_to_membership(&mut observed, &self.names);
+        }
+        observed
+    }
+
+    fn infra_state(&self) -> InfraState {
+        let mut infra = InfraState {
+            transfer_cooldown: self.now < self.next_transfer,
+            ..InfraState::default()
+        };
+        for (ordinal, pod) in &self.pods {
+            let name = self.pod_name(*ordinal);
+            if let Some(since) = self.lost_nodes.get(ordinal) {
+                infra
+                    .node_deleted
+                    .extend((*since + NODE_GRACE_PERIOD <= self.now).then(|| (name, "node".to_owned())));
+            } else if self.cordoned.contains(ordinal) && pod.node.is_some() {
+                infra.cordoned.push(name);
+            } else if self.stranded.contains(ordinal) && !pod.deleting {
+                match self.claims.contains_key(ordinal) {
+                    true => drop(infra.stranded.insert(name, "node".to_owned())),
+                    false => infra.claim_missing.push(name),
+                }
+            }
+        }
+        infra
+    }
+
+    pub(super) fn report(&self, ordinal: u32) -> Option<MemberReport> {
+        let disk = self.live_disk(ordinal)?;
+        let member = self.group.iter().find(|member| member.id == disk.id && !disk.quarantined);
+        let role = |member: &SimMember| match member.voter {
+            true if self.leader == Some(*member) => Role::Primary,
+            true => Role::Follower,
+            false => Role::Learner,
+        };
+        let image = self
+            .pods
+            .get(&ordinal)
+            .and_then(|pod| pod.image.as_ref().or(pod.container_image.as_ref()));
+        let has_levels = image.is_none_or(|image| !self.images_of_0_1.contains(image));
+        let member_info = |member: &SimMember| MemberInfo {
+            id: member.id,
+            name: self.pod_name(member.ordinal),
+            peer: String::new(),
+            voter: member.voter,
+            role: role(member),
+            lag: Some(if self.is_caught_up(member) { 0 } else { u64::MAX }),
+            lag_bytes: None,
+            caught_up: has_levels && self.is_caught_up(member),
+            clock_skew_ms: None,
+            heard_ms: self.is_live(member).then_some(0),
+        };
+        let (level, format) = self.versions;
+        Some(MemberReport {
+            cluster_id: self.status.cluster_id.clone().unwrap_or_default(),
+            shard: self.names.shard(),
+            id: disk.id,
+            name: self.pod_name(ordinal),
+            version: String::new(),
+            format,
+            state: match member {
+                Some(_) => MemberState::Member,
+                None if disk.quarantined => MemberState::Quarantined,
+                None => MemberState::Blank,
+            },
+            reason: None,
+            role: member.map(role),
+            ready: member.is_some_and(|member| member.voter) && self.leader.is_some() && !disk.fenced,
+            fenced: (has_levels && !disk.quarantined).then_some(disk.fenced),
+            term: member.map_or(0, |_| self.term),
+            leader: member.and(self.leader).map(|leader| MemberAddress {
+                id: leader.id,
+                name: self.pod_name(leader.ordinal),
+                peer: String::new(),
+                voter: true,
+            }),
+            last_log_index: member.map(|_| 1),
+            last_log_term: member.map(|_| self.term),
+            trust: None,
+            applied_index: member.map(|_| 1),
+            applied_revision: 1,
+            members: member.iter().flat_map(|_| &self.group).map(member_info).collect(),
+            change: None,
+            level: member.filter(|_| has_levels).map(|_| level),
+            level_held_by: Vec::new(),
+            supported_levels: match has_levels {
+                true => LevelRange { lowest: 1, highest: level },
+                false => LevelRange { lowest: 0, highest: 0 },
+            },
+            storage_used: 0,
+            disk: None,
+            tenants: 0,
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! What Kubernetes and the members of a [`Simulator`] do by themselves.
+
+use k8s_openapi::{api::core::v1::PersistentVolumeClaimStatus, jiff::SignedDuration};
+
+use super::{SimMember, Simulator};
+use crate::cluster::{
+    observe::{PodInfo, pod_state::PodState},
+    shard::MAX_PODS,
+};
+
+/// When Kubernetes removes the pods of a node that is gone, at the earliest.
+const POD_GC_DELAY: SignedDuration = SignedDuration::from_secs(40);
+
+impl Simulator {
+    /// A second passes. Each pod moves on by one state, so that the plan sees all of them.
+    pub fn tick(&mut self) {
+        self.now += SignedDuration::from_secs(1);
+        self.set.take_if(|set| set.info.deleting);
+        for disk in self.disks.values_mut().filter(|_| self.leader.is_some()) {
+            disk.lag_seconds = disk.lag_seconds.saturating_sub(1);
+        }
+        for ordinal in 0..MAX_PODS {
+            self.advance_pod(ordinal);
+        }
+        for claim in self
+            .claims
+            .values_mut()
+            .filter(|claim| claim.status.as_ref().is_none_or(|status| status.phase.as_deref() != Some("Lost")))
+        {
+            claim.status = Some(PersistentVolumeClaimStatus {
+                phase: Some("Bound".to_owned()),
+                capacity: claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.clone()),
+                ..PersistentVolumeClaimStatus::default()
+            });
+        }
+        self.elect(None);
+        for ordinal in 0..MAX_PODS {
+            let ready = self.report(ordinal).is_some_and(|report| report.ready);
+            // Without a kubelet a pod keeps the status that it had.
+            if let Some(pod) = self.pods.get_mut(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal)) {
+                pod.ready = ready;
+                pod.never_ready &= !ready;
+            }
+        }
+    }
+
+    /// The leader stays if it can, and is not the one that steps down.
+    pub(super) fn elect(&mut self, steps_down: Option<SimMember>) {
+        let live = || self.voters().filter(|member| self.is_live(member)).copied();
+        let is_fenced = |member: &SimMember| self.disks.get(&member.ordinal).is_some_and(|disk| disk.fenced);
+        let best = live().min_by_key(|member| (is_fenced(member), Some(*member) == steps_down, Some(*member) != self.leader));
+        self.leader = best.filter(|_| live().count() * 2 > self.voters().count());
+    }
+
+    pub(super) fn remove_pod(&mut self, ordinal: u32) {
+        self.pods.remove(&ordinal);
+        self.lost_nodes.remove(&ordinal);
+    }
+
+    fn advance_pod(&mut self, ordinal: u32) {
+        if let Some(since) = self.lost_nodes.get(&ordinal) {
+            if *since + POD_GC_DELAY <= self.now {
+                self.remove_pod(ordinal);
+            }
+            return;
+        }
+        let is_surplus = self.set.as_ref().is_some_and(|set| ordinal >= set.info.replicas);
+        match self.pods.get_mut(&ordinal) {
+            Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
+            Some(pod) if is_surplus => pod.deleting = true,
+            Some(pod) if pod.state == PodState::Starting && !self.down.contains(&pod.uid) => {
+                pod.state = pod.container_image.as_deref().and_then(self.stuck_state).unwrap_or(PodState::Running);
+                pod.never_ran = pod.state != PodState::Running;
+            }
+            // A pod without a node keeps no deleted claim from going.
+            Some(_) if self.stranded.contains(&ordinal) => {
+                self.claims
+                    .retain(|index, claim| *index != ordinal || claim.metadata.deletion_timestamp.is_none());
+            }
+            Some(_) => {}
+            None => {
+                if self
+                    .claims
+                    .get(&ordinal)
+                    .is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
+                {
+                    self.claims.remove(&ordinal);
+                    self.disks.remove(&ordinal);
+                    self.stranded.remove(&ordinal);
+                }
+                self.create_pod(ordinal);
+            }
+        }
+    }
+
+    fn create_pod(&mut self, ordinal: u32) {
+        let Some(set) = self.set.clone().filter(|set| ordinal < set.info.replicas) else {
+            return;
+        };
+        if let Some(mut claim) = set.claim {
+            claim.metadata.name = Some(self.names.claim(self.names.shard(), ordinal));
+            self.claims.entry(ordinal).or_insert(claim);
+        }
+        match self.disks.get_mut(&ordinal) {
+            Some(disk) => disk.lag_seconds = 3,
+            None => drop(self.wipe(ordinal)),
+        }
+        self.serial += 1;
+        let (node, state) = match self.stranded.contains(&ordinal) {
+            true => (None, PodState::Blocked("no node has its volume".to_owned())),
+            false => (Some("node".to_owned()), PodState::Starting),
+        };
+        let pod = PodInfo {
+            uid: Some(self.serial.to_string()),
+            resource_version: None,
+            created: Some(self.now),
+            deleting: false,
+            force_deleted: false,
+            state,
+            never_ready: true,
+            never_ran: true,
+            address: None,
+            node,
+            ready: false,
+            image: set.image.clone(),
+            container_image: set.image,
+            amounts: set.info.amounts,
+            restart_requested: false,
+            labelled_primary: false,
+            spec_hash: set.info.spec_hash,
+            config_maps: Vec::new(),
+        };
+        self.pods.insert(ordinal, pod);
+    }
+}

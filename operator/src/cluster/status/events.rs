@@ -1,0 +1,166 @@
+//! Events for what has changed of a cluster.
+//!
+//! In: the status before a pass, and after it. Out: an event for each transition. Absent: states. What lasts is told once, when it begins,
+//! however its message moves.
+
+use kube::runtime::events::EventType;
+use kvfleet_crds::{
+    KvCluster, KvClusterStatus,
+    cluster::{Formation, ShardStatus},
+    conditions::{ConditionType, Reason, find, is_true},
+};
+
+use crate::runtime::context::Context;
+
+struct StatusEvent {
+    type_: EventType,
+    reason: String,
+    note: String,
+}
+
+pub async fn publish(context: &Context, cluster: &KvCluster, before: &KvClusterStatus, after: &KvClusterStatus) {
+    for StatusEvent { type_, reason, note } in diff(before, after) {
+        context.event(cluster, type_, &reason, "Reconcile", note).await;
+    }
+}
+
+fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
+    let empty = ShardStatus::default();
+    let from_shards = after.shards.iter().flat_map(|new| {
+        let old = before.shards.iter().find(|old| old.index == new.index);
+        shard_events(old.unwrap_or(&empty), new)
+    });
+    let normal = |(reason, note): (&str, String)| StatusEvent {
+        type_: EventType::Normal,
+        reason: reason.to_owned(),
+        note,
+    };
+    let trust = before.trust.as_ref().zip(after.trust.as_ref());
+    let renewed = trust.filter(|(old, new)| new.certificates_expire_at > old.certificates_expire_at);
+    let renewed = renewed.map(|(_, new)| {
+        (
+            "CertificatesRenewed",
+            format!("the certificates now expire at {}", new.certificates_expire_at.0),
+        )
+    });
+    from_shards.chain(renewed).map(normal).chain(condition_events(before, after)).collect()
+}
+
+fn shard_events(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, String)> {
+    let mut events = Vec::new();
+    let was_formed = old.formation == Formation::Formed;
+    if new.formation == Formation::Formed && !was_formed {
+        events.push(("Formed", format!("the group of shard {} runs", new.index)));
+    }
+    match (&old.primary, &new.primary) {
+        (Some(previous), Some(current)) if previous != current => events.push(("PrimaryChanged", format!("{current} leads in place of {previous}"))),
+        (None, Some(current)) => events.push(("PrimaryChanged", format!("{current} leads"))),
+        _ => {}
+    }
+    if let (Some(previous), Some(current)) = (old.level, new.level)
+        && current > previous
+    {
+        let note = format!("every member knows feature level {current}: it is in use, and a program that knows less can no longer be put back");
+        events.push(("LevelRaised", note));
+    }
+    // Only a primary knows who votes.
+    if was_formed && old.primary.is_some() && new.primary.is_some() {
+        let voters = |shard: &ShardStatus| -> Vec<(String, String)> {
+            let voters = shard.members.iter().filter(|member| member.voter);
+            voters.filter_map(|member| Some((member.pod.clone(), member.id.clone()?))).collect()
+        };
+        let (old_voters, new_voters) = (voters(old), voters(new));
+        for (pod, id) in old_voters.iter().filter(|voter| !new_voters.contains(voter)) {
+            events.push(("MemberLeft", format!("member {id} in {pod} no longer votes")));
+        }
+        for (pod, id) in new_voters.iter().filter(|voter| !old_voters.contains(voter)) {
+            events.push(("MemberJoined", format!("member {id} in {pod} votes")));
+        }
+    }
+    events
+}
+
+fn condition_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
+    let is_ready = is_true(&after.conditions, ConditionType::READY, after.observed_generation);
+    let mut events: Vec<StatusEvent> = Vec::new();
+    for type_ in [
+        ConditionType::AVAILABLE,
+        ConditionType::DEGRADED,
+        ConditionType::PROGRESSING,
+        ConditionType::READY,
+    ] {
+        let Some(current) = find(&after.conditions, type_) else { continue };
+        let previous = find(&before.conditions, type_).map(|old| old.reason.as_str());
+        let has_reason = |reasons: &[Reason]| reasons.iter().any(|reason| reason.as_str() == current.reason);
+        // Forming, Formed and Ready say these, and a Ready that is false repeats another condition.
+        let is_implied = has_reason(&[Reason::NOT_FORMED])
+            || previous == Some(Reason::NOT_FORMED.as_str()) && has_reason(&[Reason::QUORUM_AVAILABLE])
+            || has_reason(&[Reason::HEALTHY, Reason::CONVERGED]) && (is_ready || previous.is_none())
+            || type_ == ConditionType::READY && !is_ready;
+        if previous == Some(current.reason.as_str()) || is_implied || events.iter().any(|event| event.reason == current.reason) {
+            continue;
+        }
+        let is_warning =
+            has_reason(&[Reason::QUORUM_LOST, Reason::MEMBERS_UNREACHABLE]) || type_ == ConditionType::DEGRADED && current.status == "True";
+        events.push(StatusEvent {
+            type_: if is_warning { EventType::Warning } else { EventType::Normal },
+            reason: current.reason.clone(),
+            note: current.message.clone(),
+        });
+    }
+    events
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Available, Progressing, Degraded and Ready, each as `True Reason`; and the id of the only voter.
+    fn status(conditions: &str, voter: &str) -> KvClusterStatus {
+        let types = ["Available", "Progressing", "Degraded", "Ready"];
+        let conditions = types.iter().zip(conditions.split(", ")).map(|(type_, text)| {
+            let (status, reason) = text.split_once(' ').unwrap();
+            json!({"type": type_, "status": status, "reason": reason, "message": voter, "lastTransitionTime": "2026-01-01T00:00:00Z"})
+        });
+        let members = json!([{"pod": "p", "id": voter, "voter": true, "ready": true}]);
+        let shards = json!([{"index": 0, "formation": "Formed", "primary": "p", "members": members}]);
+        serde_json::from_value(json!({"conditions": conditions.collect::<Vec<_>>(), "shards": shards})).unwrap()
+    }
+
+    #[test]
+    fn certificate_renewal_emits_an_event() {
+        let until = |year: u32| -> KvClusterStatus {
+            let trust = json!({"authorityExpiresAt": "2036-01-01T00:00:00Z", "certificatesExpireAt": format!("{year}-01-01T00:00:00Z")});
+            serde_json::from_value(json!({ "trust": trust })).unwrap()
+        };
+        assert_eq!(diff(&until(2027), &until(2028))[0].reason, "CertificatesRenewed");
+        assert!(diff(&until(2028), &until(2028)).is_empty() && diff(&KvClusterStatus::default(), &until(2028)).is_empty());
+    }
+
+    #[test]
+    fn each_transition_emits_one_event() {
+        let ready = "True QuorumAvailable, False Converged, False Healthy, True Ready";
+        let lost = "False QuorumLost, False Converged, True MemberMissing, False QuorumLost";
+        let replacing = "True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing";
+        let unknown = "Unknown MembersUnreachable, False Converged, Unknown MembersUnreachable, Unknown MembersUnreachable";
+        let mut before = status(ready, "1");
+        for (conditions, voter, expected) in [
+            (ready, "1", ""),
+            (lost, "1", "Warning QuorumLost, Warning MemberMissing"),
+            (lost, "1", ""),
+            (replacing, "1", "Normal QuorumAvailable, Normal ReplacingMember"),
+            (replacing, "2", "Normal MemberLeft, Normal MemberJoined"),
+            (ready, "2", "Normal Ready"),
+            (unknown, "2", "Warning MembersUnreachable"),
+        ] {
+            let after = status(conditions, voter);
+            let actual = diff(&before, &after)
+                .into_iter()
+                .map(|event| format!("{:?} {}", event.type_, event.reason));
+            assert_eq!(actual.collect::<Vec<_>>().join(", "), expected);
+            before = after;
+        }
+    }
+}

@@ -1,0 +1,439 @@
+//! The tenant's place in the log: there, as validated, and in force.
+//!
+//! In: what was fetched, and whether the cluster takes the tenant. Out: an [`ApplyOutcome`]. What is stored already is not proposed again, so a
+//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided.
+
+use std::time::{Duration, Instant};
+
+use k8s_openapi::jiff::Timestamp;
+use kube::runtime::reflector::ObjectRef;
+use kvfleet_api::{
+    Code,
+    tenant::{Access, TenantConfig, TenantState, TenantStatus},
+};
+use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
+
+use super::{
+    rotation::{self, ValidTokens},
+    route, unsupported,
+};
+use crate::{
+    error::{Error, ErrorKind, chain},
+    runtime::{key::Key, call_limiter::CallTarget},
+    tenant::{
+        cleanup::finalizer,
+        observe::{
+            input::{ReconcileInput, Confirmation},
+            consent::Consent,
+            fetch::{TenantObservation, Lookup},
+            members::ShardMembers,
+        },
+        shared::SharedState,
+        status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
+        validate::{ValidatedTenant, rejection::TenantRejection, resolve, with_limits},
+    },
+};
+
+/// How long a reconciliation waits for every member before it says that some are behind. An edit is in force after some milliseconds.
+const ENFORCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The first and the longest pause between two looks.
+const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(100));
+
+/// How often a configuration is offered again to members that cannot store it yet: no watch reports their upgrade.
+const UPGRADE_RETRY: Duration = Duration::from_secs(15);
+
+/// What the log is to hold.
+struct DesiredConfig {
+    validated: ValidatedTenant,
+    tokens: ValidTokens,
+}
+
+enum Placement {
+    /// The log has the configuration.
+    Stored {
+        /// As stored.
+        status: Box<TenantStatus>,
+        /// Members that do not enforce it yet.
+        lagging: Vec<String>,
+        /// Whether the storage or the keys in use are above a quota that was just lowered.
+        over_quota: bool,
+    },
+    /// The log has given the name to another Tenant.
+    Rejected(TenantRejection),
+    /// The members could not settle it now, and why.
+    Unavailable(String),
+}
+
+/// Step 3: brings the tenant to its place. None: its cluster has no turn for it now, so nothing was looked at, and nothing is told.
+pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTenant, TenantRejection>) -> Option<ApplyOutcome> {
+    let ReconcileInput { shared, tenant, names, .. } = observed.input;
+    let finish = |acceptance, current| {
+        let mut outcome = ApplyOutcome::new(acceptance, current, tenant, names);
+        outcome.report.shard = observed.lookup.shard().unwrap_or_default();
+        Some(outcome)
+    };
+    // The finalizer is there before the data can be.
+    if let Err(error) = finalizer::sync(&shared.context.client, tenant).await {
+        // The Tenant's owner can make that write fail, and must not escape a suspension by it.
+        if let (Some(cluster), Err(rejection)) = (&observed.cluster, &observed.consent) {
+            Box::pin(reject(observed, cluster, rejection.clone())).await?;
+        } else if let (Some(cluster), Lookup::Reached { members, .. }) = (&observed.cluster, &observed.lookup)
+            && let Some(own) = observed.lookup.stored_for(tenant)
+            && may_write(cluster)
+            && revokes(tenant, own)
+        {
+            let desired = fallback_config(tenant, cluster, own, &observed.consent, Timestamp::now());
+            if let Err(error) = Box::pin(store_config(observed.input, &desired, members, Some(own))).await {
+                return Some(ApplyOutcome::failed(error, tenant, names));
+            }
+        }
+        return Some(ApplyOutcome::failed(error, tenant, names));
+    }
+    let is_paused = |cluster: &KvCluster| cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
+    let (cluster, mut validated) = match (&observed.cluster, verdict) {
+        (Some(cluster), _) if is_paused(cluster) && observed.consent.is_ok() => {
+            return finish(Acceptance::Paused, observed.lookup.stored_for(tenant).cloned().map(Box::new));
+        }
+        (Some(cluster), Ok(validated)) => (cluster, validated),
+        (None, Ok(_)) => return finish(Acceptance::Unknown("there is no cluster".to_owned()), None),
+        (None, Err(rejection)) => return finish(Acceptance::Rejected(rejection), None),
+        (Some(cluster), Err(rejection)) => return Box::pin(reject(observed, cluster, rejection)).await,
+    };
+    let (members, stored) = match &observed.lookup {
+        Lookup::Unavailable(_) if cluster.spec.maintenance.hibernated => return finish(Acceptance::Hibernated, None),
+        Lookup::Unavailable(cause) | Lookup::Unreachable { cause, .. } => return finish(Acceptance::Unknown(cause.clone()), None),
+        Lookup::Busy { .. } => return None,
+        Lookup::Reached { members, stored, .. } => (members, stored.as_deref()),
+    };
+    let members = &match stored {
+        Some(_) => members.clone(),
+        None => match route::assign(observed.input, cluster).await {
+            Ok(members) => members,
+            Err(error) => return Some(ApplyOutcome::failed(error, tenant, names)),
+        },
+    };
+    // Another uid would make the members refuse an inherited token.
+    if let Some(own) = observed.lookup.stored_for(tenant) {
+        validated.uid.clone_from(&own.config.uid);
+    }
+    let tokens = rotation::desired(tenant, stored, Timestamp::now());
+    let rate_limit = validated.limits.rate_limit;
+    let desired = DesiredConfig { validated, tokens };
+    match store_config(observed.input, &desired, members, stored).await {
+        Err(error) => match unsupported::rejection(&error, &desired.validated.limits) {
+            Some(rejection) => {
+                let mut outcome = Box::pin(reject(observed, cluster, rejection)).await?;
+                outcome.report.requeue.get_or_insert(UPGRADE_RETRY);
+                Some(outcome)
+            }
+            None => Some(ApplyOutcome::failed(error, tenant, names)),
+        },
+        Ok(Placement::Rejected(rejection)) => finish(Acceptance::Rejected(rejection), None),
+        Ok(Placement::Unavailable(cause)) => finish(Acceptance::Unknown(cause), None),
+        Ok(Placement::Stored {
+            status,
+            lagging,
+            over_quota,
+        }) => {
+            let is_rotation_postponed = ValidTokens::of(&status) != tokens;
+            // A group of 0.2.0 stores the default rate limit only from the feature level on that enforces it.
+            let requeue = (status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_RETRY);
+            let mut outcome = ApplyOutcome::new(Acceptance::Accepted, Some(status), tenant, names);
+            outcome.report.requeue = requeue;
+            outcome.is_rotation_postponed = is_rotation_postponed;
+            outcome.report.shard = members.shard();
+            outcome.over_quota = over_quota;
+            outcome.report.progress = match lagging.is_empty() {
+                true => ConfigProgress::Enforced,
+                false => ConfigProgress::Lagging(lagging),
+            };
+            Some(outcome)
+        }
+    }
+}
+
+fn may_write(cluster: &KvCluster) -> bool {
+    !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
+}
+
+/// Whether the spec takes away access or a token that the log still grants. Stopping a leak does not wait for the finalizer.
+fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
+    let tokens = ValidTokens::of(own);
+    let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
+    let narrows = matches!(
+        (own.config.limits.access, resolve::access(&tenant.spec)),
+        (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
+    );
+    own.state == TenantState::Active && (narrows || tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min))
+}
+
+/// A Tenant that is rejected, and may have been accepted before.
+async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejection: TenantRejection) -> Option<ApplyOutcome> {
+    let ReconcileInput { tenant, names, .. } = observed.input;
+    let own = observed.lookup.stored_for(tenant);
+    let (mut stored, mut is_enforced, mut is_rotation_postponed, mut requeue) = (own.cloned().map(Box::new), false, false, None);
+    match (&observed.lookup, own) {
+        (Lookup::Busy { .. }, _) => return None,
+        (Lookup::Reached { members, .. }, Some(own)) if may_write(cluster) => {
+            let desired = fallback_config(tenant, cluster, own, &observed.consent, Timestamp::now());
+            match store_config(observed.input, &desired, members, Some(own)).await {
+                Ok(Placement::Stored { status, lagging, .. }) => {
+                    (is_enforced, is_rotation_postponed) = (lagging.is_empty(), ValidTokens::of(&status) != desired.tokens);
+                    stored = Some(status);
+                }
+                Ok(Placement::Rejected(_) | Placement::Unavailable(_)) => requeue = Some(ENFORCE_TIMEOUT),
+                Err(error) => return Some(ApplyOutcome::failed(error, tenant, names)),
+            }
+        }
+        _ => {}
+    }
+    if observed.consent.is_err() {
+        // It gets no figures and no new Secret.
+        stored = None;
+        rejection.message.push_str(match is_enforced {
+            true => "; the tenant is suspended, and its data is kept",
+            false => "; its data is kept, and not every member has confirmed its suspension",
+        });
+    }
+    let mut outcome = ApplyOutcome::new(Acceptance::Rejected(rejection), stored, tenant, names);
+    outcome.report.shard = observed.lookup.shard().unwrap_or_default();
+    (outcome.report.requeue, outcome.is_rotation_postponed) = (requeue, is_rotation_postponed);
+    Some(outcome)
+}
+
+/// The limits that were accepted last stay in force. Access and credentials have no ceiling and follow the spec, so that a leak can always
+/// be stopped. Without consent nothing follows the spec.
+fn fallback_config(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Consent, now: Timestamp) -> DesiredConfig {
+    let (access, tokens) = match consent {
+        Ok(()) => (resolve::access(&tenant.spec), rotation::desired(tenant, Some(own), now)),
+        Err(_) => (Access::Suspended, ValidTokens::of(own)),
+    };
+    let mut limits = own.config.limits.clone();
+    limits.access = access;
+    let validated = ValidatedTenant {
+        uid: own.config.uid.clone(),
+        ..with_limits(tenant, cluster, limits)
+    };
+    DesiredConfig { validated, tokens }
+}
+
+/// Has the log hold what is wanted, and waits a moment until every member enforces it.
+async fn store_config(input: &ReconcileInput<'_>, desired: &DesiredConfig, members: &ShardMembers, stored: Option<&TenantStatus>) -> Result<Placement, Error> {
+    let ReconcileInput { shared, tenant, names, .. } = input;
+    let (name, validated) = (names.tenant.as_str(), &desired.validated);
+    // A Tenant of the same namespace and name was deleted and made again before the old one was released.
+    if let Some(stored) = stored
+        && stored.config.uid != validated.uid
+        && stored.state == TenantState::Active
+        && stored.config.owner == validated.owner
+    {
+        members.release(stored, input.confirm().await?).await?;
+    }
+    let own = stored.filter(|stored| stored.config.uid == validated.uid);
+    let mut over_quota = false;
+    let (status, is_enforced) = match own {
+        // What was in force everywhere stays so: members go down, but their logs do not go back. Status is believed for its own Tenant
+        // alone.
+        Some(own) if is_up_to_date(own, validated, desired.tokens) => {
+            let applied = tenant.status.as_ref().and_then(|status| status.applied_revision);
+            (own.clone(), applied == Some(own.revision))
+        }
+        _ => {
+            match put_or_postpone(members, name, desired, own, input.confirm().await?).await {
+                Ok(status) => {
+                    over_quota = own.is_some_and(|old| falls_below_use(old, &status));
+                    tracing::info!(tenant = validated.owner, name, revision = status.revision, "placed");
+                    (status, false)
+                }
+                Err(Error::Member { source, .. }) if source.code() == Some(Code::TenantNameTaken) => {
+                    return Ok(Placement::Rejected(TenantRejection {
+                        reason: Reason::TENANT_NAME_TAKEN,
+                        // The member's own words name the other Tenant, which may be of another namespace.
+                        message: format!("another Tenant has just taken the tenant name {name}: choose another tenantName in a new Tenant"),
+                    }));
+                }
+                // Of this Tenant alone: the others must not wait for the level of the cluster.
+                Err(Error::Member { source, .. }) if source.code() == Some(Code::NotYetSupported) => {
+                    return Err(Error::Pending(source.to_string()));
+                }
+                Err(error) if error.kind() == ErrorKind::Transient => {
+                    let cause = chain(&error);
+                    shared
+                        .limiter
+                        .record_failure(&names.cluster, CallTarget::Shard(members.shard()), &cause, Instant::now());
+                    return Ok(Placement::Unavailable(cause));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    };
+    let lagging = match is_enforced {
+        true => Vec::new(),
+        false => await_enforced(shared, tenant, &names.cluster, members, status.revision).await,
+    };
+    Ok(Placement::Stored {
+        status: Box::new(status),
+        lagging,
+        over_quota,
+    })
+}
+
+/// Whether the log has what is wanted. The generations of both objects do not count: many edits concern no member.
+fn is_up_to_date(stored: &TenantStatus, validated: &ValidatedTenant, tokens: ValidTokens) -> bool {
+    let TenantConfig {
+        uid,
+        owner,
+        generation: _,
+        cluster_generation: _,
+        credential_generation: _,
+        previous_credential_issued_at: _,
+        limits,
+    } = &stored.config;
+    let same = *uid == validated.uid && *owner == validated.owner && *limits == validated.limits;
+    stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens
+}
+
+/// The configuration to be stored. A KvCluster that was deleted and made again counts its generations from the beginning, while its volumes
+/// remember the old ones: then what is stored counts. The same holds for a Tenant after a restore of etcd.
+/// Members therefore cannot refuse an old spec: this is safe only on a confirmed basis.
+fn config(DesiredConfig { validated, tokens }: &DesiredConfig, own: Option<&TenantStatus>) -> TenantConfig {
+    TenantConfig {
+        uid: validated.uid.clone(),
+        owner: validated.owner.clone(),
+        generation: validated.generation.max(own.map_or(0, |own| own.config.generation)),
+        cluster_generation: validated.cluster_generation.max(own.map_or(0, |own| own.config.cluster_generation)),
+        credential_generation: tokens.generation,
+        previous_credential_issued_at: tokens.previous,
+        limits: validated.limits.clone(),
+    }
+}
+
+/// Members of an older program or feature level accept one token only. A rotation would lock programs out, so it waits; the limits do not.
+async fn put_or_postpone(
+    members: &ShardMembers,
+    name: &str,
+    desired: &DesiredConfig,
+    own: Option<&TenantStatus>,
+    confirmation: Confirmation,
+) -> Result<TenantStatus, Error> {
+    let mut config = config(desired, own);
+    let result = members.put(name, &config, confirmation).await;
+    let is_unsupported =
+        matches!(&result, Err(Error::Member { source, .. }) if matches!(source.code(), Some(Code::NotYetSupported | Code::InvalidBody)));
+    let Some(own) = own.filter(|_| is_unsupported && config.previous_credential_issued_at.is_some()) else {
+        return result;
+    };
+    let tokens = ValidTokens::of(own);
+    if is_up_to_date(own, &desired.validated, tokens) {
+        return Ok(own.clone());
+    }
+    (config.credential_generation, config.previous_credential_issued_at) = (tokens.generation, tokens.previous);
+    members.put(name, &config, confirmation).await
+}
+
+/// Who does not enforce the stored configuration yet. Those that are down are not waited for: the Tenant is looked at again when all have
+/// it.
+async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, members: &ShardMembers, revision: u64) -> Vec<String> {
+    let start = Instant::now();
+    let shard = &(cluster.clone(), members.shard());
+    let (mut delay, max_delay) = POLL_BACKOFF;
+    loop {
+        let applied = shared.applied.get(shard, revision, Instant::now(), || members.reports()).await;
+        let lagging = applied.lagging(revision);
+        if lagging.is_empty() {
+            return lagging;
+        }
+        if !applied.all_responded() || start.elapsed() >= ENFORCE_TIMEOUT {
+            shared.waiters.add(shard, ObjectRef::from_obj(tenant), revision);
+            return lagging;
+        }
+        // Members tell no one when they apply: looking is the only way.
+        tokio::time::sleep(delay).await;
+        delay = (delay * 2).min(max_delay);
+    }
+}
+
+fn falls_below_use(old: &TenantStatus, new: &TenantStatus) -> bool {
+    let (before, after) = (&old.config.limits, &new.config.limits);
+    (after.quota_storage < before.quota_storage && new.usage.storage > after.quota_storage)
+        || (after.quota_keys < before.quota_keys && new.usage.keys > after.quota_keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvfleet_api::tenant::TenantLimits;
+
+    use super::*;
+    use crate::tenant::fixtures::{stored_tenant, tenant};
+
+    #[test]
+    fn a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent() {
+        let cluster: KvCluster = serde_yaml::from_str("{metadata: {name: prod}, spec: {storage: {size: 1Gi}}}").unwrap();
+        let tenant = tenant(
+            "name: acme, uid: u1",
+            "quota: {keys: 7}, access: ReadOnly, credentials: {minGeneration: 5}",
+        );
+        let denied = Err(TenantRejection {
+            reason: Reason::NAMESPACE_NOT_ALLOWED,
+            message: String::new(),
+        });
+        for (consent, access, generation) in [(Ok(()), Access::ReadOnly, 5), (denied, Access::Suspended, 1)] {
+            let DesiredConfig { validated, tokens } = fallback_config(&tenant, &cluster, &stored_tenant(), &consent, Timestamp::UNIX_EPOCH);
+            assert_eq!(
+                validated.limits,
+                TenantLimits {
+                    access,
+                    ..stored_tenant().config.limits
+                }
+            );
+            assert_eq!(tokens.generation, generation);
+        }
+    }
+
+    #[test]
+    fn only_a_revocation_bypasses_the_finalizer() {
+        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), own);
+        let (mut own, second) = (stored_tenant(), "credentials: {minGeneration: 2}");
+        assert!(is_revoked("access: Suspended", &own) && is_revoked(second, &own));
+        assert!(!is_revoked("quota: {keys: 7}", &own));
+        own.config.credential_generation = 2;
+        assert!(!is_revoked(second, &own));
+        own.config.previous_credential_issued_at = Some(1);
+        assert!(is_revoked(second, &own), "the first token is still accepted");
+    }
+
+    #[test]
+    fn only_relevant_changes_are_proposed() {
+        let validated = ValidatedTenant {
+            owner: "apps/acme".to_owned(),
+            uid: "u1".to_owned(),
+            generation: 3,
+            cluster_generation: 9,
+            limits: TenantLimits::default(),
+        };
+        let stored = |change: &dyn Fn(&mut TenantStatus)| {
+            let mut status = stored_tenant();
+            change(&mut status);
+            status
+        };
+        let tokens = ValidTokens::of(&stored_tenant());
+        assert!(is_up_to_date(&stored(&|status| status.config.generation = 2), &validated, tokens));
+        // The KvCluster was edited four times since, in what concerns no Tenant; or was made again and counts from one.
+        for cluster_generation in [5, 9, 50] {
+            assert!(is_up_to_date(
+                &stored(&|status| status.config.cluster_generation = cluster_generation),
+                &validated,
+                tokens
+            ));
+        }
+        for different in [
+            &(|status: &mut TenantStatus| status.config.limits.quota_keys = 1) as &dyn Fn(&mut TenantStatus),
+            &|status| status.config.previous_credential_issued_at = Some(1),
+            &|status| status.config.uid = "u0".to_owned(),
+            &|status| status.config.credential_generation = 0,
+            &|status| status.state = TenantState::Released,
+        ] {
+            assert!(!is_up_to_date(&stored(different), &validated, tokens));
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! What a look decides on. It is read again from the API server before the look writes to members or issues a Secret.
+//!
+//! In: a Tenant. Out: a [`ReconcileInput`], and [`Confirmation`], which every write to members asks for. It costs two reads for a look that writes, three
+//! under a namespace selector. Absent: the Tenant's status, whose writes name its version.
+
+use std::sync::Arc;
+
+use kube::{Api, Resource, ResourceExt};
+use kvfleet_crds::{KvCluster, Tenant, cluster::Formation};
+use tokio::sync::OnceCell;
+
+use super::consent::Consent;
+use crate::{
+    error::Error,
+    runtime::{
+        context::Context,
+        key::{Key, key},
+    },
+    tenant::{names::TenantNames, shared::SharedState},
+};
+
+/// Only this module makes one.
+#[derive(Clone, Copy, Debug)]
+pub struct Confirmation(());
+
+/// What one look decides on.
+pub struct ReconcileInput<'a> {
+    pub shared: &'a SharedState,
+    pub tenant: Arc<Tenant>,
+    pub names: TenantNames,
+    pub cluster: Option<Arc<KvCluster>>,
+    /// `Ok` if there is no cluster.
+    pub consent: Consent,
+    is_current: OnceCell<bool>,
+}
+
+impl<'a> ReconcileInput<'a> {
+    /// # Errors
+    /// [`Error::Kubernetes`] when it cannot be found out whether the cluster consents.
+    pub async fn cached(shared: &'a SharedState, tenant: Arc<Tenant>) -> Result<Self, Error> {
+        let names = TenantNames::of(&tenant);
+        let cluster = shared.context.caches.cluster(&names.cluster);
+        let consent = match &cluster {
+            Some(cluster) => shared.consents.check(cluster, &names.namespace).await?,
+            None => Ok(()),
+        };
+        Ok(ReconcileInput {
+            shared,
+            tenant,
+            names,
+            cluster,
+            consent,
+            is_current: OnceCell::new(),
+        })
+    }
+
+    /// The same as the API server has it, which needs no confirmation. None: the Tenant is gone.
+    ///
+    /// # Errors
+    /// [`Error::Kubernetes`]
+    pub async fn live(&self) -> Result<Option<Self>, Error> {
+        let shared = self.shared;
+        let api = Api::<Tenant>::namespaced(shared.context.client.clone(), &self.names.namespace);
+        let tenant = api.get_opt(&self.tenant.name_any()).await;
+        let tenant = tenant.map_err(Error::kubernetes(format!("read Tenant {}", self.names.owner)))?;
+        let Some(tenant) = tenant.filter(|live| live.uid() == self.tenant.uid()).map(Arc::new) else {
+            return Ok(None);
+        };
+        let names = TenantNames::of(&tenant);
+        let cluster = read_cluster(&shared.context, &names.cluster).await?;
+        let consent = match &cluster {
+            Some(cluster) => shared.consents.check_live(cluster, &names.namespace).await?,
+            None => Ok(()),
+        };
+        Ok(Some(ReconcileInput {
+            shared,
+            tenant,
+            names,
+            cluster,
+            consent,
+            is_current: true.into(),
+        }))
+    }
+
+    pub fn matches(&self, other: &Self) -> bool {
+        spec_version(&*self.tenant) == spec_version(&*other.tenant)
+            && self.cluster.as_deref().map(cluster_version) == other.cluster.as_deref().map(cluster_version)
+            && self.consent.is_ok() == other.consent.is_ok()
+    }
+
+    /// Compares with the API server, and remembers the result.
+    ///
+    /// # Errors
+    /// [`Error::Stale`]; [`Error::Kubernetes`]
+    pub async fn confirm(&self) -> Result<Confirmation, Error> {
+        let compare = || async {
+            Box::pin(self.live())
+                .await
+                .map(|live| live.is_some_and(|live| self.matches(&live)))
+        };
+        let is_current = self.is_current.get_or_try_init(compare).await?;
+        is_current.then_some(Confirmation(())).ok_or(Error::Stale)
+    }
+
+    /// Whether a confirmation was refused.
+    pub fn is_stale(&self) -> bool {
+        self.is_current.get() == Some(&false)
+    }
+}
+
+/// For a decision that took nothing but the cluster from a cache. None: it is stale.
+///
+/// # Errors
+/// [`Error::Kubernetes`]
+pub async fn confirm_cluster(context: &Context, cached: &KvCluster) -> Result<Option<Confirmation>, Error> {
+    let live = read_cluster(context, &key(cached)).await?;
+    Ok((live.as_deref().map(cluster_version) == Some(cluster_version(cached))).then_some(Confirmation(())))
+}
+
+async fn read_cluster(context: &Context, (namespace, name): &Key) -> Result<Option<Arc<KvCluster>>, Error> {
+    if !context.caches.is_watched(namespace) || !is_valid_cluster_name(name) {
+        return Ok(None);
+    }
+    let live = Api::<KvCluster>::namespaced(context.client.clone(), namespace).get_opt(name).await;
+    Ok(live
+        .map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?
+        .map(Arc::new))
+}
+
+/// Not the resource version, which moves with every write of status.
+fn spec_version(object: &impl Resource) -> impl PartialEq {
+    let metadata = object.meta();
+    (&metadata.uid, metadata.generation, metadata.deletion_timestamp.is_some())
+}
+
+/// Of its status only this counts: which shards may hold data.
+fn cluster_version(cluster: &KvCluster) -> impl PartialEq {
+    let shards = cluster.status.iter().flat_map(|status| &status.shards);
+    let pending: Vec<bool> = shards.map(|shard| shard.formation == Formation::Pending).collect();
+    (spec_version(cluster), pending)
+}
+
+/// `clusterRef.name` is free text, and goes into a URL unescaped: `?watch=true` would make a read that does not end.
+fn is_valid_cluster_name(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::runtime::tests::context;
+
+    #[tokio::test]
+    async fn only_the_latest_cluster_is_confirmed() {
+        let cluster = |uid: &str, generation: i64| {
+            let metadata = json!({ "namespace": "storage", "name": "prod", "uid": uid, "generation": generation });
+            json!({ "metadata": metadata, "spec": { "storage": { "size": "1Gi" } } })
+        };
+        let context = context(move |_| (200, cluster("c1", 2)));
+        for (uid, generation, is_confirmed) in [("c1", 2, true), ("c1", 1, false), ("c0", 2, false)] {
+            let cached = serde_json::from_value(cluster(uid, generation)).unwrap();
+            assert_eq!(confirm_cluster(&context, &cached).await.unwrap().is_some(), is_confirmed);
+        }
+    }
+
+    #[test]
+    fn a_cluster_name_cannot_change_the_request() {
+        assert!(is_valid_cluster_name("prod-2"));
+        for name in ["?watch=true", "prod/status", "..", "a b", "%2f"] {
+            assert!(!is_valid_cluster_name(name), "{name}");
+        }
+    }
+}

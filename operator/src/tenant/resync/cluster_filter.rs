@@ -1,0 +1,108 @@
+//! Which changes of a KvCluster concern its Tenants: most do not.
+//!
+//! In: a KvCluster as it is now. Out: whether its Tenants are to be looked at. Absent: what they make of it.
+
+use std::collections::HashMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kvfleet_crds::{KvCluster, cluster::Tenancy};
+
+use crate::{
+    runtime::key::Key,
+    tenant::{apply::route, shared::SharedState},
+};
+
+/// What was seen of each cluster last.
+#[derive(Default)]
+pub struct ClusterFilter {
+    summaries: HashMap<Key, ClusterSummary>,
+}
+
+/// What of a cluster concerns its Tenants.
+#[derive(PartialEq)]
+struct ClusterSummary {
+    uid: Option<String>,
+    tenancy: Option<Tenancy>,
+    is_paused: bool,
+    is_hibernated: bool,
+    is_deleting: bool,
+    cluster_id: Option<String>,
+    shards: Vec<ShardSummary>,
+}
+
+#[derive(PartialEq)]
+struct ShardSummary {
+    /// The member that formed the group: another one has formed another group, whose log begins again.
+    bootstrap_id: Option<String>,
+    available: Option<String>,
+    /// Two changes may be seen as none, while a Tenant was looked at between them and waits for the second.
+    available_since: Option<Time>,
+}
+
+impl ClusterFilter {
+    /// A KvCluster has changed, or gone: if it concerns its Tenants, they are looked at.
+    pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
+        let cluster = shared.context.caches.cluster(key);
+        let summary = ClusterSummary::of(cluster.as_deref());
+        let before = self.summaries.get(key);
+        if before == Some(&summary) {
+            return false;
+        }
+        shared.signers.forget(key);
+        let group = |summary: &ClusterSummary| {
+            (
+                summary.uid.clone(),
+                summary.shards.iter().map(|shard| shard.bootstrap_id.clone()).collect::<Vec<_>>(),
+            )
+        };
+        if before.map(group) != Some(group(&summary)) {
+            shared.forget(key);
+        }
+        if before.map(|before| &before.uid) != Some(&summary.uid) {
+            shared.balancers.forget(key);
+        }
+        match cluster {
+            Some(_) => self.summaries.insert(key.clone(), summary),
+            None => self.summaries.remove(key),
+        };
+        for tenant in shared.context.caches.tenants(key) {
+            shared.context.triggers.tenant(ObjectRef::from_obj(&*tenant));
+        }
+        true
+    }
+}
+
+impl ClusterSummary {
+    fn of(cluster: Option<&KvCluster>) -> Self {
+        let status = cluster.and_then(|cluster| cluster.status.as_ref());
+        ClusterSummary {
+            uid: cluster.and_then(ResourceExt::uid),
+            tenancy: cluster.map(|cluster| cluster.spec.tenancy.clone()),
+            is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
+            is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
+            is_deleting: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
+            cluster_id: status.and_then(|status| status.cluster_id.clone()),
+            shards: cluster
+                .into_iter()
+                .flat_map(|cluster| route::shards(cluster).map(|shard| ShardSummary::of(cluster, shard)))
+                .collect(),
+        }
+    }
+}
+
+impl ShardSummary {
+    fn of(cluster: &KvCluster, index: u32) -> Self {
+        let own = cluster
+            .status
+            .iter()
+            .flat_map(|status| &status.shards)
+            .find(|shard| shard.index == index);
+        let available = route::available_condition(cluster, index);
+        ShardSummary {
+            bootstrap_id: own.and_then(|shard| shard.bootstrap_id.clone()),
+            available_since: available.map(|condition| condition.last_transition_time.clone()),
+            available: available.map(|condition| condition.status.clone()),
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Compares what the members of one cluster hold with the Tenants that there are.
+//!
+//! In: `GET /admin/tenants`: one call for all tenants of a shard. Out: what has no Tenant any more is released, so that a deletion that no watch saw
+//! counts too; Tenants whose figures or place have moved are looked at, and no others. Absent: deletion of data; when to survey.
+
+use std::{collections::HashMap, time::Instant};
+
+use futures::future::join_all;
+use kube::runtime::reflector::ObjectRef;
+use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
+use kvfleet_crds::{
+    KvCluster, Tenant,
+    conditions::{ConditionStatus, ConditionType, Reason, find},
+};
+
+use crate::{
+    error::Error,
+    runtime::{
+        caches::tenants::tenant_name,
+        context::Context,
+        key::{Key, key},
+        call_limiter::CallTarget,
+    },
+    tenant::{
+        apply::route::{self, availability},
+        cleanup::{finalizer, orphan},
+        names::{is_own, owner},
+        observe::{members::ShardMembers, applied::ShardKey},
+        shared::SharedState,
+        status::{stats::TenantStats, has_usage_changed},
+    },
+};
+
+/// What a survey found.
+#[derive(Default)]
+pub struct ResyncResult {
+    /// Whether a Tenant needed a look.
+    pub has_changes: bool,
+    /// The fingerprint of the key that signs the cluster's tokens.
+    pub signer: Option<String>,
+}
+
+/// Sees whether every member has applied what Tenants wait for.
+pub async fn poll_applied(shared: &SharedState, key: &ShardKey) {
+    let cluster = shared.context.caches.cluster(&key.0);
+    let Some(cluster) = cluster.filter(|cluster| availability(cluster, key.1).is_ok()) else {
+        return;
+    };
+    let Some((_, revision)) = shared.waiters.min_revisions().into_iter().find(|(other, _)| other == key) else {
+        return;
+    };
+    let Ok(members) = ShardMembers::of(&shared.context, &cluster, key.1).await else {
+        return;
+    };
+    let revisions = shared.applied.get(key, revision, Instant::now(), || members.reports()).await;
+    if let Some(min_applied) = revisions.min_applied() {
+        shared.waiters.wake(key, min_applied);
+    }
+}
+
+/// None: the cluster is in no state to be asked.
+///
+/// # Errors
+/// [`Error::Member`]; [`Error::Pending`]; [`Error::Kubernetes`]
+pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<Option<ResyncResult>, Error> {
+    let context = &shared.context;
+    let Some(cluster) = context.caches.cluster(cluster_key) else {
+        return Ok(None);
+    };
+    if !context.caches.tenants_synced(&cluster_key.0) {
+        return Err(Error::Pending("the Tenants are not listed yet".to_owned()));
+    }
+    // One that has gone waits for nothing.
+    shared.waiters.retain(cluster_key, |waiting, _| {
+        let waiting = (waiting.namespace.clone().unwrap_or_default(), waiting.name.clone());
+        context.caches.tenant(&waiting).is_some()
+    });
+    let serving = route::available_shards(&cluster);
+    if cluster.metadata.deletion_timestamp.is_some() || serving.is_empty() {
+        return Ok(None);
+    }
+    // A shard that does not answer keeps no other from being surveyed.
+    let mut lists = join_all(serving.into_iter().map(|shard| list(context, &cluster, shard))).await;
+    if lists.iter().all(Result::is_ok) {
+        shared.limiter.record_success(cluster_key, CallTarget::All);
+    }
+    if lists.iter().any(Result::is_ok) {
+        lists.retain(Result::is_ok);
+    }
+    let lists = lists.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let mut stored: Vec<(&ShardMembers, &TenantStatus)> = Vec::new();
+    for (members, tenants) in &lists {
+        stored.extend(tenants.iter().map(|tenant| (members, tenant)));
+        shared.limiter.record_success(cluster_key, CallTarget::Shard(members.shard()));
+    }
+
+    let mut tenants = context.caches.tenants(cluster_key);
+    tenants.retain(|tenant| !has_only_foreign_finalizers(tenant));
+    let by_owner: HashMap<String, &Tenant> = tenants.iter().map(|tenant| (owner(tenant), &**tenant)).collect();
+    let (mut stats, mut orphans) = (HashMap::new(), Vec::new());
+    for (members, stored) in stored.iter().copied() {
+        match by_owner.get(&stored.config.owner) {
+            Some(tenant) if is_own(tenant, stored) => stats.extend(tenant.metadata.uid.clone().map(|uid| (uid, TenantStats::of(stored)))),
+            Some(tenant) if may_inherit(tenant, stored) && shared.consents.is_allowed(&cluster, &key(*tenant).0) => {}
+            _ => orphans.push((members, stored)),
+        }
+    }
+    shared.stats.replace(cluster_key, stats);
+
+    let mut result = ResyncResult::default();
+    let paused = cluster.spec.maintenance.paused;
+    let by_name: HashMap<&str, &TenantStatus> = stored.iter().map(|(_, stored)| (stored.name.as_str(), *stored)).collect();
+    for tenant in &tenants {
+        let holder = by_name.get(tenant_name(tenant).as_str()).copied();
+        let is_unlisted = |shard| !route::is_stuck(&cluster, shard) && lists.iter().all(|(members, _)| members.shard() != shard);
+        if holder.is_none() && route::recorded_shard(tenant).is_some_and(is_unlisted) {
+            continue;
+        }
+        let own = holder.filter(|holder| is_own(tenant, holder));
+        let is_outdated = match (shared.consents.is_allowed(&cluster, &key(&**tenant).0), paused) {
+            (true, false) => needs_reconcile(tenant, own, holder),
+            // Nothing but the figures in status can follow now.
+            (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
+            (false, _) => !paused && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
+        };
+        if is_outdated {
+            result.has_changes = true;
+            context.triggers.tenant(ObjectRef::from_obj(&**tenant));
+        }
+    }
+    for (members, stored) in orphans {
+        Box::pin(orphan::reconcile(shared, &cluster, members, stored)).await?;
+    }
+    result.signer = shared.signers.fingerprint(&cluster).await;
+    Ok(Some(result))
+}
+
+async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(ShardMembers, Vec<TenantStatus>), Error> {
+    let members = ShardMembers::of(context, cluster, shard).await?;
+    let stored = members.tenants().await?;
+    Ok((members, stored))
+}
+
+/// `holder` is what the log has under the tenant's name, and `own` the same if it is this Tenant's.
+fn needs_reconcile(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&TenantStatus>) -> bool {
+    let Some(status) = &tenant.status else { return true };
+    let rejected = find(&status.conditions, ConditionType::ACCEPTED).filter(|accepted| accepted.status == ConditionStatus::False.as_str());
+    match (own, rejected) {
+        (None, None) => true,
+        // What ends any other rejection is watched.
+        (None, Some(rejected)) => rejected.reason == Reason::TENANT_NAME_TAKEN.as_str() && holder.is_none(),
+        (Some(own), None) => {
+            own.state != TenantState::Active || status.applied_revision != Some(own.revision) || has_usage_changed(tenant, own)
+        }
+        (Some(own), Some(_)) => has_usage_changed(tenant, own),
+    }
+}
+
+/// Whether a successor has yet to take over the tokens of `stored` or revoke them. Releasing the tenant meanwhile would interrupt its
+/// clients. A successor that is rejected, fails or is being deleted does not delay the release.
+fn may_inherit(successor: &Tenant, stored: &TenantStatus) -> bool {
+    let accepted = successor
+        .status
+        .as_ref()
+        .and_then(|status| find(&status.conditions, ConditionType::ACCEPTED));
+    let is_waiting = accepted
+        .is_none_or(|accepted| accepted.status == ConditionStatus::Unknown.as_str() && accepted.reason != Reason::APPLY_FAILED.as_str());
+    is_waiting && successor.metadata.deletion_timestamp.is_none() && tenant_name(successor) == stored.name
+}
+
+/// Deleted, and held only by the finalizers of others. It follows neither consent nor revocation any more, so it counts as gone.
+fn has_only_foreign_finalizers(tenant: &Tenant) -> bool {
+    tenant.metadata.deletion_timestamp.is_some() && !finalizer::is_present(tenant)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tenant::fixtures::{self, stored_tenant};
+
+    fn tenant(accepted: &str, reason: &str) -> Tenant {
+        let mut tenant = fixtures::tenant("name: acme, uid: u1", "");
+        let status = format!(
+            "{{appliedRevision: 815, usage: {{storage: '0', keys: 0, storagePercent: 0}}, conditions: \
+             [{{type: Accepted, status: '{accepted}', reason: {reason}, message: m, lastTransitionTime: '2026-01-01T00:00:00Z'}}]}}"
+        );
+        tenant.status = serde_yaml::from_str(&status).unwrap();
+        tenant
+    }
+
+    #[test]
+    fn only_changed_tenants_are_reconciled() {
+        let (same, other) = (stored_tenant(), TenantStatus { revision: 9, ..stored_tenant() });
+        let (ready, waiting) = (tenant("True", "Accepted"), tenant("False", "TenantNameTaken"));
+        assert!(!needs_reconcile(&ready, Some(&same), Some(&same)));
+        assert!(needs_reconcile(&ready, Some(&other), Some(&other)));
+        assert!(needs_reconcile(&ready, None, None), "the log has lost it");
+        assert!(!needs_reconcile(&waiting, None, Some(&other)));
+        assert!(needs_reconcile(&waiting, None, None), "the name is free");
+        assert!(!needs_reconcile(&tenant("False", "ExceedsCeiling"), None, None));
+    }
+
+    #[test]
+    fn foreign_finalizer_does_not_keep_a_deleted_tenant_in_service() {
+        let deleted = "deletionTimestamp: '2026-01-01T00:00:00Z'";
+        let is_released = |metadata: &str| has_only_foreign_finalizers(&fixtures::tenant(metadata, ""));
+        assert!(is_released(&format!("{deleted}, finalizers: [example.org/stay]")));
+        assert!(!is_released(&format!("{deleted}, finalizers: [kvfleet.dev/tenant-data]")));
+        assert!(!is_released("finalizers: [example.org/stay]"));
+    }
+}

@@ -1,0 +1,183 @@
+//! When each cluster is surveyed: soon after a Tenant went or the cluster changed, and otherwise at a calm pace.
+//!
+//! In: changes, and time. Out: surveys, each cluster by itself, so that one whose members are slow holds up no other. Absent: what a survey
+//! does.
+
+use std::{
+    collections::{HashMap, HashSet},
+    time::{Duration, Instant},
+};
+
+use futures::{FutureExt, StreamExt, channel::mpsc::UnboundedReceiver, future::BoxFuture, stream::FuturesUnordered};
+use kube::runtime::reflector::ObjectRef;
+
+use super::{
+    cluster_filter::ClusterFilter,
+    compare::{ResyncResult, poll_applied, resync_cluster},
+};
+use crate::{
+    error::chain,
+    runtime::{key::Key, triggers::ClusterChange},
+    tenant::{observe::applied::ShardKey, shared::SharedState},
+};
+
+/// Between two surveys of a cluster: after one that failed or found a change, and after one that found none.
+const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
+const IDLE_INTERVAL: Duration = Duration::from_secs(20);
+/// How often due surveys are begun, and members are asked what they have applied while a Tenant waits for one of them.
+const TICK: Duration = Duration::from_millis(500);
+/// Surveys that one tick begins. After a start all are due at once: this spreads them, and they stay spread.
+const MAX_PER_TICK: usize = 32;
+
+/// One thing to do. Each is under way at most once.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Task {
+    /// Compare a cluster's tenants with the Tenants.
+    Resync(Key),
+    /// See whether every member has applied what Tenants wait for.
+    PollApplied(ShardKey),
+    /// Give rights back where no Tenant is.
+    RemoveBindings,
+}
+
+struct Scheduler<'a> {
+    shared: &'a SharedState,
+    running: FuturesUnordered<BoxFuture<'a, (Task, Option<ResyncResult>)>>,
+    in_flight: HashSet<Task>,
+    /// The next survey of each cluster. Many Tenants that are deleted together cause one for each tick at most.
+    due: HashMap<Key, Instant>,
+    /// The fingerprint of each cluster's signing key at its last survey.
+    signers: HashMap<Key, String>,
+}
+
+/// Surveys for as long as it is polled.
+pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterChange>) {
+    let caches = &shared.context.caches;
+    // No cluster and no pod is missing before all are known. What changes meanwhile waits in its queue.
+    caches.wait_for_sync().await;
+    let (mut tick, mut cleanup) = (interval(TICK), interval(ACTIVE_INTERVAL));
+    let mut filter = ClusterFilter::default();
+    let mut scheduler = Scheduler {
+        shared,
+        running: FuturesUnordered::new(),
+        in_flight: HashSet::new(),
+        due: HashMap::new(),
+        signers: HashMap::new(),
+    };
+    loop {
+        tokio::select! {
+            _ = tick.tick() => scheduler.tick(),
+            _ = cleanup.tick() => {
+                shared.dirty_secrets.lock().retain(|tenant| caches.tenant(tenant).is_some());
+                scheduler.start(Task::RemoveBindings);
+            }
+            change = changes.next() => match change {
+                Some(ClusterChange::Cluster(cluster)) if !filter.handle_change(shared, &cluster) => {}
+                // Anyone can name any number of clusters that do not exist.
+                Some(ClusterChange::TenantDeleted(cluster)) if caches.cluster(&cluster).is_none() => {}
+                Some(ClusterChange::Cluster(cluster) | ClusterChange::TenantDeleted(cluster)) => scheduler.schedule(cluster, Duration::ZERO),
+                None => return,
+            },
+            Some((task, result)) = scheduler.running.next(), if !scheduler.running.is_empty() => scheduler.finish(task, result),
+        }
+    }
+}
+
+fn interval(period: Duration) -> tokio::time::Interval {
+    let mut interval = tokio::time::interval(period);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    interval
+}
+
+/// The surveys that one tick begins: the oldest of each namespace, then the second oldest of each, and so on.
+fn next_batch<'a>(due: impl Iterator<Item = (&'a Key, &'a Instant)>) -> Vec<Key> {
+    let mut due: Vec<_> = due.collect();
+    due.sort_unstable_by_key(|&(cluster, due)| (&cluster.0, due));
+    let namespaces = due.chunk_by(|(one, _), (other, _)| one.0 == other.0);
+    let mut ranked: Vec<_> = namespaces.flat_map(|own| own.iter().copied().enumerate()).collect();
+    ranked.sort_unstable_by_key(|&(rank, (_, due))| (rank, due));
+    ranked.into_iter().take(MAX_PER_TICK).map(|(_, (cluster, _))| cluster.clone()).collect()
+}
+
+impl Scheduler<'_> {
+    /// Has a cluster surveyed after this long at the latest.
+    fn schedule(&mut self, cluster: Key, delay: Duration) {
+        let latest = Instant::now() + delay;
+        let due = self.due.entry(cluster).or_insert(latest);
+        *due = latest.min(*due);
+    }
+
+    fn tick(&mut self) {
+        let now = Instant::now();
+        let is_due = |(cluster, due): &(&Key, &Instant)| **due <= now && !self.in_flight.contains(&Task::Resync((*cluster).clone()));
+        for cluster in next_batch(self.due.iter().filter(is_due)) {
+            self.due.remove(&cluster);
+            self.start(Task::Resync(cluster));
+        }
+        for (shard, _) in self.shared.waiters.min_revisions() {
+            self.start(Task::PollApplied(shard));
+        }
+    }
+
+    /// Unless it is under way.
+    fn start(&mut self, task: Task) {
+        if self.in_flight.insert(task.clone()) {
+            self.running.push(run_task(self.shared, task).boxed());
+        }
+    }
+
+    fn finish(&mut self, task: Task, result: Option<ResyncResult>) {
+        self.in_flight.remove(&task);
+        let Task::Resync(cluster) = task else { return };
+        let context = &self.shared.context;
+        if context.caches.cluster(&cluster).is_none() {
+            self.signers.remove(&cluster);
+            self.shared.signers.forget(&cluster);
+            return self.shared.forget(&cluster);
+        }
+        let Some(ResyncResult { has_changes, signer }) = result else {
+            self.shared.stats.forget(&cluster);
+            return self.schedule(cluster, ACTIVE_INTERVAL);
+        };
+        // Tokens that another key signed are signed again.
+        if let Some(signer) = signer
+            && self
+                .signers
+                .insert(cluster.clone(), signer.clone())
+                .is_some_and(|before| before != signer)
+        {
+            for tenant in context.caches.tenants(&cluster) {
+                context.triggers.tenant(ObjectRef::from_obj(&*tenant));
+            }
+        }
+        self.schedule(cluster, if has_changes { ACTIVE_INTERVAL } else { IDLE_INTERVAL });
+    }
+}
+
+async fn run_task(shared: &SharedState, task: Task) -> (Task, Option<ResyncResult>) {
+    match &task {
+        Task::Resync(cluster) => match resync_cluster(shared, cluster).await {
+            Ok(result) => return (task, result),
+            Err(error) => {
+                tracing::debug!(namespace = cluster.0, name = cluster.1, error = %chain(&error), "a cluster could not be surveyed")
+            }
+        },
+        Task::PollApplied(shard) => poll_applied(shared, shard).await,
+        Task::RemoveBindings => shared.bindings.remove_unused().await,
+    }
+    (task, None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn namespace_with_many_clusters_does_not_starve_others() {
+        let (now, other) = (Instant::now(), ("other".to_owned(), "prod".to_owned()));
+        let mut due: HashMap<_, _> = (0..1_000).map(|number| (("apps".to_owned(), number.to_string()), now)).collect();
+        due.insert(other.clone(), now + TICK);
+        let first = next_batch(due.iter());
+        assert_eq!((first.len(), &first[1]), (MAX_PER_TICK, &other));
+    }
+}

@@ -1,0 +1,49 @@
+//! What each tenant used and was allowed at the last survey of its cluster.
+//!
+//! In: surveys. Out: [`TenantStats`]s, at most one for each Tenant. Absent: clusters that cannot be asked: an old figure is not passed off as new.
+
+use std::collections::HashMap;
+
+use kvfleet_api::tenant::TenantStatus;
+
+use crate::runtime::{key::Key, locked::Locked};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TenantStats {
+    pub used_bytes: u64,
+    pub used_keys: u64,
+    pub quota_bytes: u64,
+    pub quota_keys: u64,
+    pub requests_per_second: u64,
+}
+
+impl TenantStats {
+    pub fn of(stored: &TenantStatus) -> Self {
+        let limits = &stored.config.limits;
+        TenantStats {
+            used_bytes: stored.usage.storage,
+            used_keys: stored.usage.keys,
+            quota_bytes: limits.quota_storage,
+            quota_keys: limits.quota_keys,
+            requests_per_second: limits.rate_limit.requests_per_second,
+        }
+    }
+}
+
+/// By cluster, and by the uid of the Tenant.
+#[derive(Default)]
+pub struct StatsCache(Locked<HashMap<Key, HashMap<String, TenantStats>>>);
+
+impl StatsCache {
+    pub fn replace(&self, cluster: &Key, stats: HashMap<String, TenantStats>) {
+        self.0.lock().insert(cluster.clone(), stats);
+    }
+
+    pub fn forget(&self, cluster: &Key) {
+        self.0.lock().remove(cluster);
+    }
+
+    pub fn get(&self, cluster: &Key, uid: Option<&str>) -> Option<TenantStats> {
+        self.0.lock().get(cluster)?.get(uid?).copied()
+    }
+}

@@ -1,0 +1,127 @@
+//! An API server that fails, lags, and is away.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt, stream};
+use serde_json::json;
+
+use crate::{
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    harness::faults::Fault,
+    objects::{POD, TENANT},
+    params::{enforces_limits, env_or, seeded_rng},
+    run::TestRun,
+    workflows::{hibernated, run_scenario, with_baseline},
+};
+
+const CONCURRENCY: usize = 20;
+
+#[test]
+fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
+    with_baseline(async {
+        let (fleet, runs) = (Fleet::start(ApiRoute::Proxied).await?, env_or("KVFLEET_RUNS", 4));
+        fleet.proxy.faults.lock().unwrap().rng = Some(seeded_rng());
+        // One that fails stops no other: failures are rare, and a second attempt takes as long.
+        let failed = stream::iter(0..usize::try_from(runs)?)
+            .map(|number| run_scenario(&fleet, number))
+            .buffer_unordered(CONCURRENCY)
+            .filter_map(|result| std::future::ready(result.err()))
+            .inspect(|error| println!("{error:#}"))
+            .count()
+            .await;
+        let injected = fleet.proxy.faults.lock().unwrap().injected.clone();
+        println!("{runs} runs under {injected:?}");
+        ensure!(failed == 0, "{failed} runs failed");
+        ensure!(!injected.is_empty(), "there was no fault");
+        Ok(())
+    })
+}
+
+/// The operator starts with the lists of a new cluster of three, which has five members by now.
+#[tokio::test]
+async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    fleet.operator.kill();
+    run.create_cluster().await?;
+    fleet.operator.start();
+    run.wait_until(&converged).await?;
+    run.edit_cluster(json!({ "replicas": 5 })).await?;
+    run.wait_until(&converged).await?;
+    let starts = run.state.borrow().starts;
+
+    fleet.operator.kill();
+    fleet.proxy.faults.lock().unwrap().forced = vec![Fault::StaleList, Fault::Delay];
+    fleet.operator.start();
+    run.edit_cluster(json!({ "logging": { "level": "debug" } })).await?;
+    run.wait_until(&converged).await?;
+    ensure!(
+        fleet.proxy.faults.lock().unwrap().injected.contains_key(&Fault::StaleList),
+        "no list was stale"
+    );
+    ensure!(run.state.borrow().starts == starts, "a member was restarted");
+    Ok(())
+}
+
+/// No member can be asked, so what the status has lost does not come back.
+#[tokio::test]
+async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    fleet.operator.kill();
+    run.create_cluster().await?;
+    run.create_tenant("acme", "Retain").await?;
+    fleet.operator.start();
+    run.wait_until(&converged).await?;
+    run.allow_deletion(POD);
+    run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await?;
+    run.fixed_point(hibernated).await?;
+
+    fleet.operator.kill();
+    fleet.proxy.faults.lock().unwrap().forced = vec![Fault::StaleList, Fault::Delay];
+    fleet.operator.start();
+    run.edit(TENANT, "acme", &json!({ "spec": { "quota": { "keys": 7 } } })).await?;
+    run.wait_for("the edit is seen", &|state| {
+        state.all(TENANT).all(|tenant| tenant["status"]["observedGeneration"] == 2)
+    })
+    .await?;
+    run.fixed_point(hibernated).await?;
+    let status = run.get(TENANT, "acme")?["status"].clone();
+    ensure!(status["credentialsSecret"].is_string() && status["shard"] == 0, "{status}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    run.create_tenant("leaving", "Retain").await?;
+    run.wait_until(&converged).await?;
+    let starts = run.state.borrow().starts;
+
+    fleet.proxy.is_down.send_replace(true);
+    run.state.send_modify(|state| state.groups.get_mut(&0).unwrap().elect_another());
+    run.edit_cluster(json!({ "logging": { "level": "warn" } })).await?;
+    run.delete(TENANT, "leaving").await?;
+    run.create_tenant("coming", "Retain").await?;
+    // Even the short form outlasts the Lease.
+    let outage = Duration::from_secs(env_or("KVFLEET_OUTAGE_SECONDS", 15));
+    tokio::time::sleep(outage).await;
+    ensure!(
+        !run.state.borrow().stored_tenant("coming").is_object(),
+        "the operator was not cut off"
+    );
+    fleet.proxy.is_down.send_replace(false);
+
+    let recovered_at = Instant::now();
+    run.wait_until(&converged).await?;
+    println!("converged {:.1?} after an outage of {outage:?}", recovered_at.elapsed());
+    ensure!(run.state.borrow().starts == starts, "a member was restarted");
+    ensure!(
+        !enforces_limits() || recovered_at.elapsed() <= Duration::from_secs(30),
+        "the bar is 30 s"
+    );
+    Ok(())
+}

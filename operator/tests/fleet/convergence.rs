@@ -1,0 +1,124 @@
+//! What holds of a namespace that has converged, by its specs alone.
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{
+    objects::{CONFIG_MAP, JsonExt, NETWORK_POLICY, POD, PVC, SECRET, SERVICE, STS, TENANT},
+    simulator::{
+        readiness::{check_cluster_applied, check_tenant_applied},
+        state::{PROD, SimState},
+    },
+};
+
+/// The error is the first thing that is missing.
+pub fn converged(state: &SimState) -> Result<()> {
+    let cluster = state.cluster();
+    ensure!(cluster.is_ready(), "the KvCluster is not Ready");
+    check_cluster_applied(state, cluster)?;
+    check_tenants(state)?;
+    check_members(state)?;
+    let service = state.get(SERVICE, PROD).context("there is no Service")?;
+    ensure!(
+        service["spec"]["type"] == cluster["spec"]["service"]["type"],
+        "the Service has another type"
+    );
+    ensure!(
+        cluster["spec"]["networkPolicy"]["enabled"] == state.get(NETWORK_POLICY, PROD).is_some(),
+        "networkPolicy.enabled is not obeyed"
+    );
+    for object in [SERVICE, STS, POD, PVC].into_iter().flat_map(|kind| state.all(kind)) {
+        ensure!(
+            object.at("/metadata/labels/team") == cluster.at("/spec/inheritedMetadata/labels/team"),
+            "{} inherits other labels",
+            object.name()
+        );
+    }
+    for map in state.all(CONFIG_MAP) {
+        let mut volumes = state.all(POD).flat_map(|pod| pod.items("/spec/volumes"));
+        ensure!(
+            volumes.any(|volume| volume["configMap"]["name"] == map.name()),
+            "no pod mounts the ConfigMap {}",
+            map.name()
+        );
+    }
+    Ok(())
+}
+
+fn check_members(state: &SimState) -> Result<()> {
+    let cluster = state.cluster();
+    let member_count = state.groups.values().map(|group| group.members.len()).sum::<usize>();
+    ensure!(state.all(POD).count() == member_count, "there are not {member_count} pods");
+    let memory = cluster.at("/spec/resources/requests/memory");
+    for pod in state.all(POD).filter(|_| !memory.is_null()) {
+        ensure!(
+            pod.at("/spec/containers/0/resources/requests/memory") == memory,
+            "{} requests other memory",
+            pod.name()
+        );
+    }
+    ensure!(state.all(STS).count() == state.groups.len(), "a StatefulSet is missing");
+    for set in state.all(STS) {
+        ensure!(
+            set["spec"]["replicas"] == cluster["spec"]["replicas"],
+            "{} has another size",
+            set.name()
+        );
+    }
+    if cluster.text("/spec/storage/retention/whenScaled") == "Delete" {
+        ensure!(state.all(PVC).count() == member_count, "there are not {member_count} claims");
+    }
+    for (index, group) in &state.groups {
+        let status = cluster.at(&format!("/status/shards/{index}"));
+        for (id, member) in &group.members {
+            let (name, is_leader) = (&member.name, group.leader == Some(*id));
+            ensure!(
+                status.items("/members").any(|status| status.number("/id") == *id),
+                "status lacks the id of {name}"
+            );
+            ensure!((status["primary"] == *name) == is_leader, "status names another primary");
+            let is_labelled = state
+                .get(POD, name)
+                .map(|pod| pod["metadata"]["labels"]["kvfleet.dev/role"] == "primary");
+            ensure!(is_labelled == Some(is_leader), "the role label of {name} is wrong");
+            let size = state
+                .get(PVC, &format!("data-{name}"))
+                .map(|claim| claim.at("/status/capacity/storage"));
+            ensure!(
+                size == Some(cluster.at("/spec/storage/size")),
+                "the claim of {name} has the size {size:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn check_tenants(state: &SimState) -> Result<()> {
+    for tenant in state.all(TENANT) {
+        ensure!(
+            tenant.is_ready() && !tenant.is_deleted(),
+            "the Tenant {} is not Ready",
+            tenant.name()
+        );
+    }
+    for tenant in state.all(TENANT) {
+        check_tenant_applied(state, tenant)?;
+        let secret = state.get(SECRET, tenant.text("/status/credentialsSecret"));
+        ensure!(secret.is_some(), "the Tenant {} has no Secret", tenant.name());
+    }
+    let secrets = state.all(SECRET).filter(|secret| !secret["data"]["token"].is_null());
+    ensure!(
+        secrets.count() == state.all(TENANT).count(),
+        "there is not one token for each Tenant"
+    );
+    for (name, stored) in state.groups.values().flat_map(|group| &group.tenants) {
+        ensure!(
+            !state.erasable.contains(stored.text("/config/uid")),
+            "the data of {name} is not deleted"
+        );
+        ensure!(
+            stored["state"] == "Released" || state.get(TENANT, name).is_some(),
+            "{name} is not released"
+        );
+    }
+    Ok(())
+}

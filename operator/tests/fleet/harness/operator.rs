@@ -1,0 +1,107 @@
+//! The operator's process: `KVFLEET_OPERATOR_BIN`, or the program that was built with this test.
+
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    process::{Child, Command},
+    sync::Mutex,
+    time::Duration,
+};
+
+use super::control_plane::{NAMESPACE, RELEASE};
+
+pub struct OperatorProcess {
+    kubeconfig: PathBuf,
+    log: PathBuf,
+    child: Mutex<Option<Child>>,
+}
+
+/// The program, with this kubeconfig and nothing else of the test's environment.
+pub fn command(kubeconfig: &Path) -> Command {
+    let binary = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
+    let mut command = Command::new(binary.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN"));
+    command.env_clear().env("KUBECONFIG", kubeconfig);
+    command
+}
+
+impl OperatorProcess {
+    pub fn new(kubeconfig: PathBuf, log: PathBuf) -> Self {
+        OperatorProcess {
+            kubeconfig,
+            log,
+            child: Mutex::default(),
+        }
+    }
+
+    /// Always under the same name, as a container that is restarted: it need not wait for its own Lease.
+    pub fn start(&self) {
+        let log = || File::options().create(true).append(true).open(&self.log).unwrap();
+        let mut command = command(&self.kubeconfig);
+        let child = command
+            .envs(std::env::vars().filter(|(name, _)| name == "KVFLEET_LOG_LEVEL"))
+            .envs([
+                ("KVFLEET_NODE_IMAGE", "example.org/kvnode:1.0.0"),
+                ("KVFLEET_NAMESPACE", NAMESPACE),
+                ("KVFLEET_SERVICE_ACCOUNT", RELEASE),
+                ("POD_NAME", "operator"),
+                ("KVFLEET_HEALTH_LISTEN", "127.0.0.1:0"),
+                ("KVFLEET_METRICS_LISTEN", "127.0.0.1:0"),
+            ])
+            .stdout(log())
+            .stderr(log())
+            .spawn();
+        *self.child.lock().unwrap() = Some(child.unwrap_or_else(|error| panic!("{command:?} cannot be started: {error}")));
+    }
+
+    /// By SIGKILL.
+    pub fn kill(&self) {
+        if let Some(mut child) = self.child.lock().unwrap().take() {
+            child.kill().unwrap();
+            child.wait().unwrap();
+        }
+    }
+
+    pub fn pid(&self) -> Option<u32> {
+        self.child.lock().unwrap().as_ref().map(Child::id)
+    }
+
+    pub fn has_exited(&self) -> bool {
+        self.child
+            .lock()
+            .unwrap()
+            .as_mut()
+            .is_some_and(|child| child.try_wait().unwrap().is_some())
+    }
+
+    pub fn clear_log(&self) {
+        File::create(&self.log).unwrap();
+    }
+
+    /// The last lines of its log, without those of other namespaces.
+    pub fn log_of(&self, namespace: &str) -> String {
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let lines: Vec<_> = log
+            .lines()
+            .filter(|line| line.contains(namespace) || !line.contains("run-") && !line.contains("kube_client"))
+            .collect();
+        lines[lines.len().saturating_sub(20)..].join("\n")
+    }
+
+    /// `VmRSS` or `VmHWM`.
+    pub fn memory_mib(&self, field: &str) -> f64 {
+        let status = self.read_proc("status");
+        let line = status.lines().find(|line| line.starts_with(field)).unwrap();
+        line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
+    }
+
+    /// `utime` and `stime` of proc_pid_stat(5), which count hundredths of a second.
+    pub fn cpu_time(&self) -> Duration {
+        let stat = self.read_proc("stat");
+        let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
+        Duration::from_millis(fields.skip(11).take(2).map(|ticks| 10 * ticks.parse::<u64>().unwrap()).sum())
+    }
+
+    fn read_proc(&self, file: &str) -> String {
+        std::fs::read_to_string(format!("/proc/{}/{file}", self.pid().unwrap())).unwrap()
+    }
+}

@@ -1,0 +1,175 @@
+//! Stands between the operator and the API server: the place of crashes, faults and outages.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    convert::Infallible,
+    sync::{Arc, Mutex},
+};
+
+use anyhow::Result;
+use futures::{SinkExt, channel::mpsc};
+use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
+use hyper::{
+    Method, Request, Response,
+    body::{Bytes, Frame, Incoming},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use kube::client::Body;
+use serde_json::json;
+use tokio::{net::TcpListener, sync::watch, time::sleep};
+
+use super::{
+    crash_points::CrashPoints,
+    faults::{Fault, FaultInjector, LIST_FAULTS, READ_FAULTS, WATCH_FAULTS, WRITE_FAULTS},
+};
+use crate::objects::JsonExt;
+
+type ProxyResponse = Response<UnsyncBoxBody<Bytes, Infallible>>;
+
+pub struct FaultProxy {
+    pub faults: Mutex<FaultInjector>,
+    /// While true, every connection is closed.
+    pub is_down: watch::Sender<bool>,
+    /// The resource, such as `tenants`, whose lists of all namespaces repeat the last one, and whose new watches wait until this is none.
+    pub frozen: watch::Sender<Option<&'static str>>,
+    /// What the API server itself refused, for the report of a test that fails: rights that the chart lacks show here.
+    pub rejections: Mutex<BTreeSet<String>>,
+    upstream: kube::Client,
+    crash_points: Arc<CrashPoints>,
+    lists: Mutex<HashMap<String, Bytes>>,
+}
+
+impl FaultProxy {
+    pub fn start(listener: TcpListener, upstream: kube::Client, crash_points: Arc<CrashPoints>) -> Arc<Self> {
+        let proxy = Arc::new(FaultProxy {
+            faults: Mutex::default(),
+            is_down: watch::Sender::new(false),
+            frozen: watch::Sender::default(),
+            rejections: Mutex::default(),
+            upstream,
+            crash_points,
+            lists: Mutex::default(),
+        });
+        tokio::spawn(proxy.clone().serve(listener));
+        proxy
+    }
+
+    pub fn has_listed(&self, resource: &str) -> bool {
+        self.lists.lock().unwrap().keys().any(|uri| uri.contains(&format!("/{resource}?")))
+    }
+
+    async fn serve(self: Arc<Self>, listener: TcpListener) {
+        while let Ok((stream, _)) = listener.accept().await {
+            let _ = stream.set_nodelay(true);
+            let (proxy, sender, mut is_down) = (self.clone(), self.crash_points.operator.pid(), self.is_down.subscribe());
+            let service = service_fn(move |request| Box::pin(proxy.clone().handle(sender, request)));
+            tokio::spawn(async move {
+                tokio::select! {
+                    biased;
+                    _ = is_down.wait_for(|is_down| *is_down) => {}
+                    _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service) => {}
+                }
+            });
+        }
+    }
+
+    async fn handle(self: Arc<Self>, sender: Option<u32>, request: Request<Incoming>) -> Result<ProxyResponse> {
+        let (mut head, body) = request.into_parts();
+        let body = body.collect().await?.to_bytes();
+        head.headers.remove("host");
+        let (uri, target) = (head.uri.to_string(), format!("{} {}", head.method, head.uri.path()));
+        let (is_write, is_watch) = (head.method != Method::GET, uri.contains("watch=true"));
+        // Other reads are consistent by the API's contract, and the operator relies on that before it deletes.
+        let fills_cache = !is_watch && uri.contains("limit=") && !uri.contains("continue=") && !uri.contains("/namespaces/");
+        let last_list = self.lists.lock().unwrap().get(&uri).cloned();
+        if self
+            .frozen
+            .borrow()
+            .is_some_and(|resource| head.uri.path().rsplit('/').next() == Some(resource) && !uri.contains("/namespaces/"))
+        {
+            match last_list {
+                Some(list) => return Ok(json_response(200, list)),
+                None => drop(self.frozen.subscribe().wait_for(Option::is_none).await?),
+            }
+        }
+        let rates = match (is_write, &last_list) {
+            (true, _) => WRITE_FAULTS,
+            (false, Some(_)) => LIST_FAULTS,
+            (false, None) => READ_FAULTS,
+        };
+        let forward = self.upstream.send(Request::from_parts(head, body.clone().into()));
+        let fault = self.faults.lock().unwrap().pick(rates);
+        match fault {
+            None => {}
+            Some((Fault::Delay, duration)) => sleep(duration).await,
+            Some((Fault::StaleList, _)) => return Ok(json_response(200, last_list.unwrap())),
+            Some((fault, _)) => {
+                if fault == Fault::LostResponse {
+                    forward.await?;
+                }
+                let status = fault.status().unwrap();
+                return Ok(json_response(status.number("/code").try_into()?, status.to_string().into()));
+            }
+        }
+        let response = match is_write && !uri.contains("/leases") {
+            true => self.crash_points.intercept(sender, target.clone(), &body, forward).await??,
+            false => forward.await?,
+        };
+        let code = response.status().as_u16();
+        if is_watch && code == 200 {
+            let (events, stream) = mpsc::channel(16);
+            let (guard, dropped) = tokio::sync::oneshot::channel::<()>();
+            let relay = self.clone().relay(response.into_body(), events);
+            // The watches of an operator that was killed end with their answers, not with their next event.
+            tokio::spawn(futures::future::select(Box::pin(relay), dropped));
+            let frames = futures::StreamExt::map(stream, move |line| {
+                let _guard = &guard;
+                Ok(Frame::data(line))
+            });
+            return Ok(Response::new(StreamBody::new(frames).boxed_unsync()));
+        }
+        let (head, body) = response.into_parts();
+        let body = body.collect_bytes().await?;
+        if fills_cache && code == 200 {
+            self.lists.lock().unwrap().insert(uri, body.clone());
+        } else if matches!(code, 403 | 422) {
+            let status: serde_json::Value = serde_json::from_slice(&body)?;
+            self.rejections
+                .lock()
+                .unwrap()
+                .insert(format!("{target}: {}", status.text("/message")));
+        }
+        Ok(Response::from_parts(head, Full::new(body).boxed_unsync()))
+    }
+
+    async fn relay(self: Arc<Self>, mut upstream: Body, mut events: mpsc::Sender<Bytes>) -> Result<()> {
+        let mut pending = Vec::new();
+        while let Some(frame) = upstream.frame().await {
+            pending.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
+                let rest = pending.split_off(end + 1);
+                let line = std::mem::replace(&mut pending, rest);
+                let fault = self.faults.lock().unwrap().pick(WATCH_FAULTS);
+                match fault {
+                    None => {}
+                    Some((Fault::Delay, duration)) => sleep(duration).await,
+                    Some((fault @ Fault::DroppedEvents, duration)) => {
+                        sleep(duration).await;
+                        let expired = json!({ "type": "ERROR", "object": fault.status() });
+                        return Ok(events.send(format!("{expired}\n").into()).await?);
+                    }
+                    Some(_) => return Ok(()),
+                }
+                events.send(line.into()).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn json_response(code: u16, body: Bytes) -> ProxyResponse {
+    let response = Response::builder().status(code).header("content-type", "application/json");
+    response.body(Full::new(body).boxed_unsync()).unwrap()
+}

@@ -1,0 +1,114 @@
+//! What has to outlive a KvCluster or an edit by hand, and what must not.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JsonExt, POD, PVC, SECRET, STS},
+    run::TestRun,
+    simulator::state::{PROD, SimState},
+    workflows::lose_quorum_and_rebuild,
+};
+
+const PEER_TLS: &str = "prod-peer-tls";
+const FENCE: &str = "fence-s0.json";
+
+async fn start_cluster(fleet: &Fleet) -> Result<TestRun<'_>> {
+    let run = TestRun::new(fleet, 0).await?;
+    run.create_cluster().await?;
+    run.fixed_point(converged).await?;
+    Ok(run)
+}
+
+/// The Secret has it from the moment it is made: a pod mounts it at once.
+async fn assert_recreated_with_fence(run: &TestRun<'_>, fence: &Value) -> Result<()> {
+    run.wait_for("the Secret is back", &|state| state.get(SECRET, PEER_TLS).is_some())
+        .await?;
+    ensure!(
+        run.get(SECRET, PEER_TLS)?["data"][FENCE] == *fence,
+        "the Secret was made without the fence"
+    );
+    run.wait_until(&converged).await
+}
+
+#[tokio::test]
+async fn rebuild_fence_lives_as_long_as_the_volumes() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = start_cluster(&fleet).await?;
+    lose_quorum_and_rebuild(&run).await?;
+    run.fixed_point(converged).await?;
+    let fence = run.get(SECRET, PEER_TLS)?["data"][FENCE].clone();
+    ensure!(fence.is_string(), "the rebuild has left no fence");
+    for corrupt in [Value::Null, json!("c3BvaWx0")] {
+        run.edit(SECRET, PEER_TLS, &json!({ "data": { FENCE: corrupt } })).await?;
+        let is_restored = |state: &SimState| state.get(SECRET, PEER_TLS).is_some_and(|secret| secret["data"][FENCE] == fence);
+        run.wait_for("the fence is back", &is_restored).await?;
+    }
+    run.edit(
+        PVC,
+        "data-prod-s0-0",
+        &json!({ "metadata": { "annotations": { "kvfleet.dev/fence": null } } }),
+    )
+    .await?;
+    let has_fence = |claim: &Value| claim["metadata"]["annotations"]["kvfleet.dev/fence"].is_string();
+    run.wait_for("every claim records it", &|state| state.all(PVC).all(has_fence))
+        .await?;
+    run.delete(SECRET, PEER_TLS).await?;
+    assert_recreated_with_fence(&run, &fence).await?;
+
+    run.allow_deletion(POD);
+    run.delete(CLUSTER, PROD).await?;
+    let is_deleted = |state: &SimState| state.all(POD).count() == 0 && state.get(SECRET, PEER_TLS).is_none();
+    run.wait_for("the pods and their Secret are gone", &is_deleted).await?;
+    run.create_cluster().await?;
+    assert_recreated_with_fence(&run, &fence).await
+}
+
+#[tokio::test]
+async fn pods_are_deleted_with_cluster_during_statefulset_recreation() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = start_cluster(&fleet).await?;
+    run.allow_deletion(STS);
+    run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await?;
+    run.fixed_point(converged).await?;
+    // The moment between the two sets, made to last.
+    fleet.operator.kill();
+    run.allow_deletion(STS);
+    let orphan = json!({ "propagationPolicy": "Orphan" });
+    fleet
+        .plane
+        .rest
+        .call("DELETE", &STS.path(&run.namespace, "prod-s0"), &orphan)
+        .await?;
+    run.wait_for("the set is gone", &|state| state.all(STS).count() == 0).await?;
+    run.allow_deletion(POD);
+    run.delete(CLUSTER, PROD).await?;
+    run.wait_for("the claims alone stay", &|state| {
+        (state.all(POD).count(), state.all(PVC).count()) == (0, 3)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn only_pod_from_manually_edited_template_is_restarted() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = start_cluster(&fleet).await?;
+    let starts = run.state.borrow().starts;
+    fleet.operator.kill();
+    let edit = json!({ "spec": { "template": { "metadata": { "labels": { "by": "hand" } } } } });
+    run.edit(STS, "prod-s0", &edit).await?;
+    let is_observed = |set: &Value| set["status"]["observedGeneration"] == set["metadata"]["generation"];
+    run.wait_for("Kubernetes has seen the edit", &|state| state.all(STS).all(is_observed))
+        .await?;
+    run.delete(POD, "prod-s0-1").await?;
+    let has_edit = |state: &SimState| state.all(POD).any(|pod| pod.text("/metadata/labels/by") == "hand");
+    run.wait_for("a pod runs with it", &|state| has_edit(state) && state.starts == starts + 1)
+        .await?;
+    fleet.operator.start();
+    run.wait_for("no pod has it", &|state| !has_edit(state)).await?;
+    run.fixed_point(converged).await?;
+    ensure!(run.state.borrow().starts == starts + 2, "another member was restarted");
+    Ok(())
+}

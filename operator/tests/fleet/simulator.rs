@@ -1,0 +1,136 @@
+//! What is played: scheduler, kubelet, storage and members. It follows the API server directly, never through the proxy.
+
+mod admin;
+mod admin_port;
+pub mod certificates;
+pub mod group;
+mod kubelet;
+pub mod readiness;
+mod release_0_1;
+pub mod state;
+mod storage;
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, Mutex},
+};
+
+use futures::StreamExt;
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject},
+    core::GroupVersionKind,
+    runtime::{
+        WatchStreamExt,
+        watcher::{self, Event},
+    },
+};
+use serde_json::Value;
+
+use self::state::{SharedState, SimState};
+use crate::{
+    harness::crash_points::CrashPoints,
+    objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, plural},
+};
+
+/// The label of objects that the world does not look at.
+pub const FOREIGN: &str = "foreign";
+
+pub struct Simulator {
+    rest: RestClient,
+    crash_points: Arc<CrashPoints>,
+    namespaces: Mutex<HashMap<String, SharedState>>,
+}
+
+impl Simulator {
+    pub fn start(rest: RestClient, crash_points: Arc<CrashPoints>) -> Arc<Self> {
+        let simulator = Arc::new(Simulator {
+            rest,
+            crash_points,
+            namespaces: Mutex::default(),
+        });
+        for kind in KINDS {
+            tokio::spawn(simulator.clone().watch_kind(kind));
+        }
+        simulator
+    }
+
+    pub fn namespace_state(&self, namespace: &str) -> SharedState {
+        let mut namespaces = self.namespaces.lock().unwrap();
+        namespaces
+            .entry(namespace.to_owned())
+            .or_insert_with(|| SharedState::new(SimState::default()))
+            .clone()
+    }
+
+    async fn watch_kind(self: Arc<Self>, kind: ObjectKind) {
+        let (group, version) = kind.version.split_once('/').unwrap_or(("", kind.version));
+        let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind.name), &plural(kind.name));
+        let api: Api<DynamicObject> = Api::all_with(self.rest.0.clone(), &resource);
+        let config = watcher::Config::default().labels(&format!("!{FOREIGN}"));
+        let mut events = watcher::watcher(api, config).default_backoff().boxed();
+        let mut listed = HashSet::new();
+        while let Some(event) = events.next().await {
+            match event {
+                Ok(Event::Apply(object)) => self.on_applied(kind, to_json(object)),
+                Ok(Event::Delete(object)) => self.on_deleted(kind, &to_json(object)),
+                Ok(Event::Init) => listed.clear(),
+                Ok(Event::InitApply(object)) => {
+                    listed.extend(object.metadata.uid.clone());
+                    self.on_applied(kind, to_json(object));
+                }
+                Ok(Event::InitDone) => {
+                    let namespaces: Vec<SharedState> = self.namespaces.lock().unwrap().values().cloned().collect();
+                    for state in namespaces {
+                        let missed: Vec<Value> = state
+                            .borrow()
+                            .all(kind)
+                            .filter(|old| !listed.contains(old.uid()))
+                            .cloned()
+                            .collect();
+                        missed.iter().for_each(|object| self.on_deleted(kind, object));
+                    }
+                }
+                // The watcher tries again.
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn on_applied(&self, kind: ObjectKind, object: Value) {
+        let shared = self.namespace_state(object.text("/metadata/namespace"));
+        shared.send_modify(|state| {
+            let before = state.get(kind, object.name()).filter(|before| before.uid() == object.uid());
+            let (is_new, was_ready) = (before.is_none(), before.is_some_and(JsonExt::is_ready));
+            if is_new && kind == POD {
+                tokio::spawn(kubelet::run(
+                    self.rest.clone(),
+                    shared.clone(),
+                    self.crash_points.clone(),
+                    object.clone(),
+                ));
+            } else if is_new && kind == PVC {
+                tokio::spawn(storage::provision(self.rest.clone(), shared.clone(), object.clone()));
+            }
+            if object.is_deleted() {
+                state.on_deleted(kind, &object);
+            } else if object.is_ready() && !was_ready {
+                readiness::check_ready(state, kind, &object);
+            }
+            state.objects.entry(kind).or_default().insert(object.name().to_owned(), object);
+        });
+    }
+
+    fn on_deleted(&self, kind: ObjectKind, object: &Value) {
+        self.namespace_state(object.text("/metadata/namespace")).send_modify(|state| {
+            state.on_deleted(kind, object);
+            state.objects.entry(kind).or_default().remove(object.name());
+        });
+    }
+}
+
+fn to_json(mut object: DynamicObject) -> Value {
+    object.metadata.managed_fields = None;
+    object.data["metadata"] = serde_json::to_value(object.metadata).unwrap();
+    object.data
+}

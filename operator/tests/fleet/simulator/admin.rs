@@ -1,0 +1,225 @@
+//! What a played member answers. A call that does harm is carried out and recorded: the operator must not have sent it.
+
+use hyper::http::request::Parts;
+use k8s_openapi::jiff::Timestamp;
+use kvfleet_api::{Code, Problem, admin::LEVEL_SHARDS as LEVEL};
+use kvfleet_identity::fingerprint;
+use serde_json::{Value, json};
+
+use super::{
+    certificates::file,
+    group::{SimGroup, SimMember},
+    release_0_1,
+    state::{SimProcess, SimState},
+};
+use crate::objects::JsonExt;
+
+type AdminResult = Result<Value, Box<Problem>>;
+
+fn reject(code: Code, detail: &str) -> AdminResult {
+    Err(Box::new(Problem::new(code, detail, "played")))
+}
+
+pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &Value) -> AdminResult {
+    let path: Vec<&str> = head.uri.path().split('/').skip(2).collect();
+    let route = (head.method.as_str(), path.as_slice());
+    if release_0_1::runs_in(process)
+        && let Some(field) = release_0_1::unknown_field(route, body)
+    {
+        return reject(Code::InvalidBody, &format!("unknown field `{field}`"));
+    }
+    match route {
+        ("GET", ["members"]) if release_0_1::runs_in(process) => return Ok(release_0_1::report(&report(state, process))),
+        ("GET", ["members"]) => return Ok(report(state, process)),
+        ("POST", ["membership", "initialize"]) => return initialize(state, process, body),
+        ("POST", ["membership", "rebuild"]) => return rebuild(state, process, body),
+        _ => {}
+    }
+    if state.group_of(process).is_none_or(|group| group.leader.is_none()) {
+        return reject(Code::NoLeader, "there is no leader");
+    }
+    let own_id = state.id_of(process);
+    let group = state.groups.get_mut(&process.shard).unwrap();
+    match route {
+        (method, ["members", rest @ ..]) => change_members(group, method, rest, body),
+        ("POST", ["leadership", "transfer"]) => {
+            if group.leader == Some(own_id) {
+                group.elect_another();
+            }
+            Ok(Value::Null)
+        }
+        ("GET", ["settings"]) => Ok(group.settings.clone()),
+        ("PUT", ["settings"]) => {
+            if body.number("/generation") < group.settings.number("/settings/generation") {
+                return reject(Code::Conflict, "generation is below the stored one");
+            }
+            group.revision += 1;
+            group.settings = json!({ "revision": group.revision, "settings": body });
+            Ok(group.settings.clone())
+        }
+        ("GET", ["tenants"]) => Ok(group.tenants.values().cloned().collect()),
+        ("GET", ["tenants", name]) => group
+            .tenants
+            .get(*name)
+            .cloned()
+            .map_or_else(|| reject(Code::RouteNotFound, "no such tenant"), Ok),
+        ("PUT", ["tenants", _]) if state.rejects_token_overlap && body.get("previousCredentialIssuedAt").is_some() => {
+            reject(Code::InvalidBody, "unknown field `previousCredentialIssuedAt`")
+        }
+        ("PUT", ["tenants", name]) => {
+            let result = put_tenant(group, name, body);
+            if state.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {
+                state.violations.insert(format!("the tenant {name} was put on two shards"));
+            }
+            result
+        }
+        ("DELETE", ["tenants", name]) => delete_tenant(state, process.shard, name, head.uri.query().unwrap_or_default()),
+        _ => {
+            state.violations.insert(format!("{route:?} is not played: add it to {}", file!()));
+            reject(Code::RouteNotFound, "not played")
+        }
+    }
+}
+
+fn report(state: &SimState, process: &SimProcess) -> Value {
+    let own_id = state.id_of(process);
+    let [bundle, certificate] = ["ca.crt", "tls.crt"].map(|key| fingerprint(file(&process.certificates, key).as_bytes()));
+    let mut report = json!({
+        "clusterId": process.cluster_id, "shard": process.shard, "id": own_id.to_string(), "name": process.name, "version": process.version,
+        "format": 1, "state": "Blank", "ready": state.is_serving(process), "term": 0, "appliedRevision": 0, "members": [],
+        "supportedLevels": { "lowest": 1, "highest": LEVEL }, "storageUsed": 1 << 20, "tenants": 0,
+        "trust": { "bundle": bundle, "certificate": certificate }, "disk": { "size": 1 << 30, "room": 900 << 20 },
+    });
+    let Some(group) = state.group_of(process) else { return report };
+    let is_leader = group.leader == Some(own_id);
+    let role = |id| match group.is_voter(id) {
+        true if group.leader == Some(id) => "Primary",
+        true => "Follower",
+        false => "Learner",
+    };
+    let member_status = |(id, member): (&u64, &SimMember)| {
+        json!({
+            "id": id.to_string(), "name": member.name, "peer": member.peer, "voter": member.voter, "role": role(*id),
+            "caughtUp": is_leader && member.caught_up, "lag": is_leader.then_some(u64::from(!member.caught_up)),
+            "heardMs": (is_leader && *id != own_id).then_some(if member.running_since.is_some() { 10 } else { 60_000 }),
+        })
+    };
+    let change = group.members.iter().find_map(|(id, member)| {
+        let old = member.replaces.filter(|_| is_leader)?;
+        Some(json!({ "kind": "Replace", "id": id.to_string(), "replaces": old.to_string(), "sinceMs": 0, "stage": "CatchingUp" }))
+    });
+    let mut group_fields = json!({
+        "state": "Member", "role": role(own_id), "term": group.term, "lastLogTerm": group.term, "level": LEVEL, "change": change,
+        "leader": group.leader.and_then(|id| group.members.get_key_value(&id)).map(member_status),
+        "lastLogIndex": group.revision, "appliedIndex": group.revision, "appliedRevision": group.revision,
+        "members": group.members.iter().map(member_status).collect::<Value>(),
+        "tenants": group.tenants.values().filter(|tenant| tenant["state"] == "Active").count(),
+    });
+    report.as_object_mut().unwrap().append(group_fields.as_object_mut().unwrap());
+    report
+}
+
+fn initialize(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminResult {
+    if body.number("/bootstrap") != state.id_of(process) || body["clusterId"] != process.cluster_id {
+        return reject(Code::Conflict, "another member was meant");
+    }
+    if state.group_of(process).is_none()
+        && state
+            .groups
+            .insert(process.shard, SimGroup::bootstrap(body.items("/members")))
+            .is_some()
+    {
+        state.violations.insert(format!("shard {} was formed twice", process.shard));
+    }
+    Ok(Value::Null)
+}
+
+/// Absent: the fence. The other members of the old group are blank in every test.
+fn rebuild(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminResult {
+    let (old, new, term) = (state.id_of(process), fastrand::u64(1..), body.number("/term"));
+    let group = state.groups.get_mut(&process.shard).unwrap();
+    if group.term >= term {
+        return Ok(Value::Null);
+    }
+    if body.number("/survivor") != old {
+        return reject(Code::Conflict, "another member was meant");
+    }
+    if group.leader.is_some() {
+        state
+            .violations
+            .insert(format!("shard {} was rebuilt while it had a quorum", process.shard));
+    }
+    group.members = [(new, group.members.remove(&old).unwrap())].into();
+    group.term = term;
+    state.volumes.insert(process.volume.clone(), new);
+    Ok(Value::Null)
+}
+
+fn change_members(group: &mut SimGroup, method: &str, path: &[&str], body: &Value) -> AdminResult {
+    let id = path.first().and_then(|id| id.parse().ok()).unwrap_or_default();
+    match (method, path) {
+        ("POST", []) => _ = group.add(body),
+        ("POST", [_, "promote"]) => match group.members.get_mut(&id).filter(|member| member.caught_up) {
+            Some(member) => member.voter = true,
+            None => return reject(Code::Conflict, "it is no learner that has caught up"),
+        },
+        ("POST", [_, "replace"]) if group.is_voter(id) => group.add(body).replaces = Some(id),
+        ("POST", [_, "replace"]) if group.is_voter(body.number("/id")) => {}
+        ("DELETE", [_]) => group.remove(id),
+        _ => return reject(Code::Conflict, "the group cannot change so"),
+    }
+    Ok(json!({ "done": group.members.values().all(|member| member.voter), "voters": group.voters().count() }))
+}
+
+/// The rules of `node/src/state/tenants/commands.rs`.
+fn put_tenant(group: &mut SimGroup, name: &str, config: &Value) -> AdminResult {
+    let (mut id, mut issued) = (group.revision + 1, json!(Timestamp::now().as_second()));
+    if let Some(stored) = group.tenants.get(name) {
+        let old = &stored["config"];
+        let is_lower = |field: &&str| config.number(field) < old.number(field);
+        if old["uid"] != config["uid"] {
+            if stored["state"] != "Released" || old["owner"] != config["owner"] {
+                return reject(Code::TenantNameTaken, "the name is taken");
+            }
+        } else if ["/generation", "/clusterGeneration", "/credentialGeneration"].iter().any(is_lower) {
+            return reject(Code::Conflict, "a generation is below the stored one");
+        } else if stored["state"] == "Active" && old == config {
+            return Ok(stored.clone());
+        } else if old["credentialGeneration"] == config["credentialGeneration"] {
+            issued = stored["credentialIssuedAt"].clone();
+        }
+        id = stored.number("/id");
+    }
+    group.revision += 1;
+    let stored = json!({
+        "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
+        "usage": { "storage": 0, "keys": 0 },
+    });
+    group.tenants.insert(name.to_owned(), stored.clone());
+    Ok(stored)
+}
+
+fn delete_tenant(state: &mut SimState, shard: u64, name: &str, query: &str) -> AdminResult {
+    let group = state.groups.get_mut(&shard).unwrap();
+    let Some(stored) = group.tenants.get_mut(name) else {
+        return Ok(Value::Null);
+    };
+    let uid = stored.text("/config/uid").to_owned();
+    if !query.contains(&format!("uid={uid}")) {
+        return reject(Code::Conflict, "the stored uid is another");
+    }
+    group.revision += 1;
+    let allowed = if query.contains("mode=delete") {
+        group.tenants.remove(name);
+        &state.erasable
+    } else {
+        (stored["state"], stored["revision"]) = (json!("Released"), json!(group.revision));
+        &state.deletable
+    };
+    if !allowed.contains(&uid) {
+        state
+            .violations
+            .insert(format!("the tenant {name} was taken away unasked: {query}"));
+    }
+    Ok(Value::Null)
+}

@@ -1,0 +1,74 @@
+//! What Ready promises: that the members are as this generation says.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use super::state::SimState;
+use crate::objects::{CLUSTER, JsonExt, ObjectKind, TENANT};
+
+/// Called at the moment at which an object first says Ready of a generation.
+pub fn check_ready(state: &mut SimState, kind: ObjectKind, object: &Value) {
+    let result = match kind {
+        CLUSTER => check_cluster_applied(state, object),
+        // A site knows the members of its own namespace only.
+        TENANT if object["spec"]["clusterRef"]["namespace"].is_string() => return,
+        TENANT => check_tenant_applied(state, object),
+        _ => return,
+    };
+    // Later the test may have broken something that the operator cannot know yet.
+    let is_first = state.checked_ready.insert((object.uid().to_owned(), object.generation()));
+    if let (Err(error), true) = (result, is_first) {
+        state.violations.insert(format!(
+            "{} was Ready for generation {}, but {error}",
+            object.name(),
+            object.generation()
+        ));
+    }
+}
+
+pub fn check_cluster_applied(state: &SimState, cluster: &Value) -> Result<()> {
+    let spec = &cluster["spec"];
+    for shard in 0..spec.number("/shards").max(1) {
+        let group = state.groups.get(&shard).with_context(|| format!("shard {shard} is not formed"))?;
+        let running = group.voters().filter(|(_, member)| member.running_since.is_some()).count();
+        let members = group.members.len();
+        ensure!(
+            spec["replicas"] == running && running == members,
+            "shard {shard} has {members} members, and {running} vote and run"
+        );
+        ensure_matches(spec.at("/logging/level"), group.settings.at("/settings/logLevel"), "the log level")?;
+        ensure_matches(spec.at("/limits/scanItems"), group.settings.at("/settings/scanItems"), "scanItems")?;
+    }
+    for process in state.processes.values().filter(|process| state.group_of(process).is_some()) {
+        ensure_matches(spec.at("/image/tag"), &process.version.as_str().into(), &process.name)?;
+    }
+    Ok(())
+}
+
+pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
+    let (name, spec) = (tenant.name(), &tenant["spec"]);
+    let stored = state.stored_tenant(name);
+    ensure!(
+        stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),
+        "the members do not serve {name}"
+    );
+    // Members of 0.1.0 do not evict, and store no such limit.
+    let mut limits = stored["config"]["limits"].clone();
+    if limits["eviction"].is_null() {
+        limits["eviction"] = "Reject".into();
+    }
+    for (field, limit) in [
+        ("/quota/keys", "quotaKeys"),
+        ("/limits/maxKeyLength", "maxKeyLength"),
+        ("/access", "access"),
+        ("/eviction", "eviction"),
+    ] {
+        ensure_matches(spec.at(field), &limits[limit], limit)?;
+    }
+    Ok(())
+}
+
+fn ensure_matches(expected: &Value, actual: &Value, field: &str) -> Result<()> {
+    ensure!(expected.is_null() || expected == actual, "{field} is {actual}, not {expected}");
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! One namespace with one KvCluster: its objects, volumes, processes and groups, and what must never have happened to them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::{group::SimGroup, release_0_1};
+use crate::objects::{CLUSTER, JsonExt, ObjectKind, POD, PVC, SECRET};
+
+/// The name of every KvCluster.
+pub const PROD: &str = "prod";
+
+pub type SharedState = watch::Sender<SimState>;
+
+/// A member that runs.
+#[derive(Clone, Debug)]
+pub struct SimProcess {
+    pub name: String,
+    pub cluster_id: String,
+    pub shard: u64,
+    pub version: String,
+    /// The uid of its claim.
+    pub volume: String,
+    /// The data of the Secret with its certificate, as it was last mounted.
+    pub certificates: Value,
+}
+
+#[derive(Default)]
+pub struct SimState {
+    pub objects: BTreeMap<ObjectKind, BTreeMap<String, Value>>,
+    /// The member id on each volume.
+    pub volumes: HashMap<String, u64>,
+    /// By the uid of the pod.
+    pub processes: BTreeMap<String, SimProcess>,
+    /// How many processes were started.
+    pub starts: u64,
+    /// The uids of pods whose kubelet has died: their status stays as it is, and no deletion is confirmed.
+    pub unreachable_pods: HashSet<String>,
+    /// By shard.
+    pub groups: BTreeMap<u64, SimGroup>,
+    /// The uids of what the test itself has deleted, or asked to have stopped.
+    pub deletable: HashSet<String>,
+    /// The uids of Tenants that the test has deleted under `deletionPolicy: Delete`.
+    pub erasable: HashSet<String>,
+    /// The uids and generations for which Ready was seen.
+    pub checked_ready: HashSet<(String, u64)>,
+    /// Whether the members are a program from before the overlap of credentials.
+    pub rejects_token_overlap: bool,
+    /// The volumes that a program after 0.1.0 has opened.
+    pub migrated: HashSet<String>,
+    pub violations: BTreeSet<String>,
+}
+
+impl SimState {
+    pub fn get(&self, kind: ObjectKind, name: &str) -> Option<&Value> {
+        self.objects.get(&kind)?.get(name)
+    }
+
+    /// The present state of this very object, not of another with its name.
+    pub fn current(&self, kind: ObjectKind, object: &Value) -> Option<&Value> {
+        self.get(kind, object.name()).filter(|current| current.uid() == object.uid())
+    }
+
+    pub fn all(&self, kind: ObjectKind) -> impl Iterator<Item = &Value> {
+        self.objects.get(&kind).into_iter().flat_map(BTreeMap::values)
+    }
+
+    pub fn cluster(&self) -> &Value {
+        self.get(CLUSTER, PROD).unwrap_or(&Value::Null)
+    }
+
+    pub fn stored_tenant(&self, name: &str) -> &Value {
+        self.groups
+            .values()
+            .find_map(|group| group.tenants.get(name))
+            .unwrap_or(&Value::Null)
+    }
+
+    pub fn id_of(&self, process: &SimProcess) -> u64 {
+        self.volumes[&process.volume]
+    }
+
+    /// None while it is blank.
+    pub fn group_of(&self, process: &SimProcess) -> Option<&SimGroup> {
+        self.groups
+            .get(&process.shard)
+            .filter(|group| group.members.contains_key(&self.id_of(process)))
+    }
+
+    pub fn is_serving(&self, process: &SimProcess) -> bool {
+        let id = self.id_of(process);
+        self.group_of(process)
+            .is_some_and(|group| group.leader.is_some() && group.is_voter(id) && group.members[&id].caught_up)
+    }
+
+    pub fn start(&mut self, pod: &str, process: SimProcess) {
+        self.volumes.entry(process.volume.clone()).or_insert_with(|| fastrand::u64(1..));
+        release_0_1::check_start(self, &process);
+        self.processes.insert(pod.to_owned(), process);
+        self.starts += 1;
+        self.advance();
+    }
+
+    pub fn advance(&mut self) {
+        let running: Vec<u64> = self.processes.values().map(|process| self.id_of(process)).collect();
+        for group in self.groups.values_mut() {
+            group.advance(&running);
+            for id in self.volumes.values_mut().filter(|id| group.removed.contains(id)) {
+                *id = fastrand::u64(1..);
+            }
+        }
+    }
+
+    /// An object is gone, or marked for deletion.
+    pub fn on_deleted(&mut self, kind: ObjectKind, object: &Value) {
+        if !self.deletable.contains(object.uid()) {
+            self.violations.extend(self.deletion_violation(kind, object));
+        }
+        if self.processes.remove(object.uid()).is_some() {
+            self.advance();
+        }
+    }
+
+    fn deletion_violation(&self, kind: ObjectKind, object: &Value) -> Option<String> {
+        let name = object.name();
+        match kind {
+            POD => {
+                let process = self.processes.get(object.uid())?;
+                let id = self.id_of(process);
+                let group = self.group_of(process).filter(|group| group.is_voter(id))?;
+                let (_, other) = group.voters().find(|(other, member)| *other != id && !member.caught_up)?;
+                Some(format!(
+                    "two voters down: {name} was stopped while {} was away or behind",
+                    other.name
+                ))
+            }
+            PVC => {
+                let id = self.volumes.get(object.uid())?;
+                self.groups
+                    .values()
+                    .any(|group| group.is_voter(*id))
+                    .then(|| format!("the claim {name} of a voter was deleted"))
+            }
+            SECRET => ["prod-ca", "prod-jwt"]
+                .contains(&name)
+                .then(|| format!("the Secret {name} was deleted")),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! A cluster's life as a list of workflows, and where an operator that is not disturbed comes to rest after each.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use futures::future::try_join_all;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use crate::{
+    convergence::converged,
+    fixed_point::FixedPoint,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JsonExt, KINDS, POD, PVC, SECRET, TENANT},
+    run::TestRun,
+    simulator::{
+        certificates::{certificate, file},
+        state::{PROD, SimState},
+    },
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Workflow {
+    Formation,
+    TenantCreation,
+    Settings,
+    ScaleOut,
+    ScaleIn,
+    Rollout,
+    Replacement,
+    VolumeExpansion,
+    CaRotation,
+    TokenRotation,
+    Readoption,
+    Hibernation,
+    WakeUp,
+    Rebuild,
+    AddShard,
+    TenantDeletion,
+    ClusterDeletion,
+}
+
+/// Several short lives, which run side by side, in place of a long one.
+pub const SCENARIOS: [&[Workflow]; 4] = {
+    use Workflow::*;
+    [
+        &[Formation, TenantCreation, ScaleOut, ScaleIn, Readoption, TenantDeletion],
+        &[Formation, TenantCreation, Rollout, Replacement, VolumeExpansion],
+        &[Formation, TenantCreation, TokenRotation, Hibernation, WakeUp, Rebuild],
+        &[Formation, TenantCreation, Settings, AddShard, CaRotation, ClusterDeletion],
+    ]
+};
+
+/// Goes through the life that belongs to this number, each workflow to the fixed point of the undisturbed run.
+pub async fn run_scenario(fleet: &Fleet, number: usize) -> Result<()> {
+    let (run, scenario) = (TestRun::new(fleet, number as u64).await?, number % SCENARIOS.len());
+    for workflow in SCENARIOS[scenario] {
+        workflow.run_and_compare(&run, scenario).await?;
+    }
+    Ok(())
+}
+
+impl Workflow {
+    pub async fn run_and_compare(self, run: &TestRun<'_>, scenario: usize) -> Result<()> {
+        let mut baseline = BASELINE.subscribe();
+        let steps = async {
+            self.trigger(run).await?;
+            run.wait_until(&self.target()).await?;
+            let recorded = baseline
+                .wait_for(|points| points.contains_key(&(scenario, self)))
+                .await
+                .map(|points| points[&(scenario, self)].clone());
+            let point = recorded?.map_err(|error| anyhow!("the undisturbed run failed: {error}"))?;
+            run.wait_for_fixed_point(self.target(), &point).await
+        };
+        steps.await.with_context(|| format!("{self:?}"))
+    }
+
+    async fn trigger(self, run: &TestRun<'_>) -> Result<()> {
+        match self {
+            Workflow::Formation => run.create_cluster().await,
+            Workflow::TenantCreation => {
+                run.create_tenant("acme", "Delete").await?;
+                run.create_tenant("retained", "Retain").await?;
+                run.create_tenant("erased", "Delete").await
+            }
+            Workflow::Settings => {
+                let spec = json!({ "quota": { "keys": 7 }, "credentials": { "secretName": "renamed" } });
+                run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
+                run.edit_cluster(json!({ "logging": { "level": "debug" } })).await
+            }
+            Workflow::ScaleOut => run.edit_cluster(json!({ "replicas": 5 })).await,
+            Workflow::ScaleIn => {
+                run.edit_cluster(json!({ "replicas": 3, "storage": { "retention": { "whenScaled": "Delete" } } }))
+                    .await
+            }
+            Workflow::Rollout => {
+                run.edit_cluster(json!({ "image": { "tag": "1.0.1" }, "replication": { "maxBatch": 2048 } }))
+                    .await
+            }
+            Workflow::Replacement => {
+                run.delete(PVC, "data-prod-s0-1").await?;
+                run.delete(POD, "prod-s0-1").await
+            }
+            Workflow::VolumeExpansion => run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await,
+            Workflow::CaRotation => {
+                run.edit_cluster(json!({ "maintenance": { "trustRotatedAt": format!("{:.0}", Timestamp::now()) } }))
+                    .await
+            }
+            Workflow::TokenRotation => {
+                let rotate = async |every: Value| {
+                    run.edit(TENANT, "acme", &json!({ "spec": { "credentials": { "rotateEvery": every } } }))
+                        .await
+                };
+                rotate(json!("10s")).await?;
+                // The overlap is fixed when the Secret gets the token. Without a period it would be a day.
+                let is_delivered = |tenant: &Value| tenant.number("/status/credentials/generation") > 1;
+                run.wait_for("there is a new token", &|state| state.get(TENANT, "acme").is_some_and(is_delivered))
+                    .await?;
+                rotate(Value::Null).await
+            }
+            Workflow::Readoption => {
+                run.allow_deletion(POD);
+                run.delete(CLUSTER, PROD).await?;
+                run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
+                run.create_cluster().await
+            }
+            Workflow::Hibernation => {
+                run.allow_deletion(POD);
+                run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await
+            }
+            Workflow::WakeUp => run.edit_cluster(json!({ "maintenance": { "hibernated": false } })).await,
+            Workflow::Rebuild => lose_quorum_and_rebuild(run).await,
+            Workflow::AddShard => {
+                run.edit_cluster(json!({ "shards": 2 })).await?;
+                run.wait_until(&converged).await?;
+                run.create_tenant("late", "Retain").await
+            }
+            Workflow::TenantDeletion => {
+                run.delete(TENANT, "retained").await?;
+                run.delete(TENANT, "erased").await
+            }
+            Workflow::ClusterDeletion => {
+                run.allow_deletion(POD);
+                run.delete(CLUSTER, PROD).await?;
+                // While members still run, the data of a Tenant with `Delete` may rightly be destroyed, which is another fixed point.
+                run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
+                for tenant in ["acme", "retained", "erased", "late"] {
+                    run.delete(TENANT, tenant).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn target(self) -> fn(&SimState) -> Result<()> {
+        match self {
+            Workflow::CaRotation => ca_rotated,
+            Workflow::TokenRotation => token_rotated,
+            Workflow::Hibernation => hibernated,
+            Workflow::ClusterDeletion => only_data_remains,
+            _ => converged,
+        }
+    }
+}
+
+pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
+    run.state.send_modify(|state| {
+        for process in state.processes.values().filter(|process| process.name != "prod-s0-2") {
+            state.volumes.insert(process.volume.clone(), fastrand::u64(1..));
+        }
+        state.advance();
+    });
+    let id = &run.get(CLUSTER, PROD)?["status"]["clusterId"];
+    let rebuild_message = |state: &SimState| state.cluster().text("/status/shards/0/rebuild/message").to_owned();
+    // A request is refused while the operator cannot ask the members, as with a stale list of pods. A user removes it then, and asks again.
+    for _ in 0..5 {
+        run.wait_for("the loss is named", &|state| has_reason(state.cluster(), "QuorumLost"))
+            .await?;
+        run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
+            .await?;
+        // `Accepted` is provisional: the request is still refused if the members become unreachable before a survivor is chosen.
+        let is_final = |state: &SimState| !matches!(state.cluster().text("/status/shards/0/rebuild/phase"), "" | "Accepted");
+        run.wait_for("the verdict is final", &is_final).await?;
+        if !rebuild_message(&run.state.borrow()).contains("Available said MembersUnreachable") {
+            return Ok(());
+        }
+        run.edit_cluster(json!({ "rebuild": null })).await?;
+        run.wait_for("the refusal is gone", &|state| rebuild_message(state).is_empty())
+            .await?;
+    }
+    bail!("the rebuild is refused again and again")
+}
+
+fn has_reason(object: &Value, reason: &str) -> bool {
+    object.items("/status/conditions").any(|condition| condition["reason"] == reason)
+}
+
+fn ca_rotated(state: &SimState) -> Result<()> {
+    let ca = &state.get(SECRET, "prod-ca").context("there is no authority")?["data"];
+    let requested_at: Timestamp = state.cluster().text("/spec/maintenance/trustRotatedAt").parse()?;
+    ensure!(
+        certificate(ca).is_some_and(|cert| cert.issued >= requested_at.as_second()),
+        "the authority is the old one"
+    );
+    for process in state.processes.values() {
+        ensure!(
+            process.certificates["ca.crt"] == ca["tls.crt"],
+            "{} trusts another authority",
+            process.name
+        );
+    }
+    converged(state)
+}
+
+fn token_rotated(state: &SimState) -> Result<()> {
+    let secret = state.get(SECRET, "acme-kv-credentials").context("there is no token")?;
+    let token = file(&secret["data"], "token");
+    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default())?)?;
+    ensure!(
+        claims["gen"] == state.stored_tenant("acme").number("/config/credentialGeneration"),
+        "the Secret holds another token than the members want"
+    );
+    let previous = state.stored_tenant("acme").at("/config/previousCredentialIssuedAt");
+    ensure!(previous.is_null(), "the token before is still valid");
+    converged(state)
+}
+
+pub fn hibernated(state: &SimState) -> Result<()> {
+    ensure!(
+        state.all(POD).count() == 0 && has_reason(state.cluster(), "Hibernated"),
+        "it is not hibernated"
+    );
+    ensure!(
+        state.all(TENANT).all(|tenant| has_reason(tenant, "ClusterHibernated")),
+        "a Tenant does not say so"
+    );
+    Ok(())
+}
+
+/// The claims, and the authority and signing key that belong to their data.
+fn only_data_remains(state: &SimState) -> Result<()> {
+    for kind in KINDS.into_iter().filter(|kind| *kind != PVC) {
+        ensure!(
+            state.all(kind).count() == if kind == SECRET { 2 } else { 0 },
+            "a {} is left",
+            kind.name
+        );
+    }
+    Ok(())
+}
+
+type BaselinePoints = watch::Sender<BTreeMap<(usize, Workflow), Result<FixedPoint, String>>>;
+
+/// One run for all tests, beside the first that needs it.
+static BASELINE: LazyLock<BaselinePoints> = LazyLock::new(BaselinePoints::default);
+
+/// Runs a test that goes through workflows, and beside it the undisturbed run, unless another test has begun that.
+pub fn with_baseline(test: impl Future<Output = Result<()>>) -> Result<()> {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let record = || {
+        let result = std::panic::catch_unwind(|| runtime().block_on(record_baseline())).unwrap_or_else(|_| Err(anyhow!("it panicked")));
+        let Err(error) = result else { return };
+        for step in (0..SCENARIOS.len()).flat_map(|scenario| SCENARIOS[scenario].iter().map(move |workflow| (scenario, *workflow))) {
+            BASELINE.send_modify(|points| _ = points.entry(step).or_insert_with(|| Err(format!("{error:#}"))));
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| ONCE.call_once(record));
+        runtime().block_on(test)
+    })
+}
+
+async fn record_baseline() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    try_join_all((0..SCENARIOS.len()).map(|scenario| record_scenario(&fleet, scenario)))
+        .await
+        .map(drop)
+}
+
+async fn record_scenario(fleet: &Fleet, scenario: usize) -> Result<()> {
+    let run = TestRun::new(fleet, scenario as u64).await?;
+    for workflow in SCENARIOS[scenario] {
+        workflow.trigger(&run).await?;
+        let point = run.fixed_point(workflow.target()).await?;
+        BASELINE.send_modify(|points| _ = points.insert((scenario, *workflow), Ok(point)));
+    }
+    Ok(())
+}

@@ -1,0 +1,140 @@
+//! What every run ends with.
+
+use std::{
+    sync::{PoisonError, RwLock},
+    time::{Duration, Instant},
+};
+
+use anyhow::Context;
+
+use crate::{
+    fleet::{Fleet, FleetSpec},
+    history::{OpResult, Recorder, read_all},
+    linearizability::Request,
+    time_limit,
+};
+
+/// Benchmark limit for the members to agree after the last fault is healed.
+pub const CONVERGENCE_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the members to agree.
+pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Benchmark limit for checking one history.
+const CHECKER_LIMIT: Duration = Duration::from_secs(60);
+
+/// Held for reading by tests that share the machine, and for writing by a test that needs it alone.
+static MACHINE: RwLock<()> = RwLock::new(());
+
+/// Runs a test on a runtime of its own. The test's own thread starts the processes, so that they live as long as it does.
+///
+/// # Panics
+/// When the test fails.
+pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .expect("a runtime");
+    runtime.block_on(async {
+        match test.await {
+            Ok(value) => value,
+            Err(error) => panic!("{error:#}"),
+        }
+    })
+}
+
+/// Runs a test on a new fleet, whose logs are kept if the test fails. Other tests of the process may run at the same time, except in a
+/// benchmark run.
+///
+/// # Panics
+/// When the test fails, or the fleet does not start.
+pub fn on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    if time_limit::is_enforced() {
+        return on_fleet_exclusive(spec, test);
+    }
+    let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+    run_on_fleet(spec, test);
+}
+
+/// Like [`on_fleet`], but no other fleet of this process runs at the same time. For tests that saturate the disk or the CPU.
+///
+/// # Panics
+/// When the test fails, or the fleet does not start.
+pub fn on_fleet_exclusive(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+    run_on_fleet(spec, test);
+}
+
+fn run_on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+    let started = Instant::now();
+    run(async {
+        let mut fleet = Fleet::start(spec).await?;
+        println!("logs in {}", fleet.log_dir());
+        test(&mut fleet).await?;
+        fleet.finish();
+        Ok(())
+    });
+    // The test harness would count the wait for the lock too.
+    let thread = std::thread::current();
+    println!("{} ran for {:.1?}", thread.name().unwrap_or("the test"), started.elapsed());
+}
+
+/// Waits until all members hold the same records under `prefix`. A benchmark run allows `limit` for that.
+///
+/// # Errors
+/// When they still differ after [`CONVERGENCE_TIMEOUT`].
+pub async fn converge(fleet: &Fleet, prefix: &str, limit: Duration) -> anyhow::Result<()> {
+    let took = fleet.converge(prefix, CONVERGENCE_TIMEOUT).await?;
+    time_limit::check("convergence", took, limit);
+    Ok(())
+}
+
+/// A test's fleet and everything in it is healed: its members must agree on what is under the prefix, every key is read once more through
+/// every member as part of the history (a write that was lost, however late, has a reader), and the history must be explained. Says what was seen.
+///
+/// # Panics
+/// When any of this does not hold.
+pub async fn verify(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, label: &str) {
+    let healed = async {
+        fleet.wait_all_ready().await?;
+        converge(fleet, prefix, CONVERGENCE_LIMIT).await?;
+        for member in 0..fleet.size() {
+            read_all(fleet, member, prefix, recorder)
+                .await
+                .with_context(|| format!("reading everything through member {member}"))?;
+        }
+        anyhow::Ok(())
+    };
+    healed.await.unwrap_or_else(|error| panic!("{label}: {error:#}"));
+    let history = recorder.history();
+    let started = Instant::now();
+    let verdict = history.verify();
+    let took = started.elapsed();
+    let count = |filter: fn(&OpResult) -> bool| history.records.iter().filter(|record| filter(&record.result)).count();
+    println!(
+        "{label}: {} operations, {} of unknown outcome, {} without effect",
+        history.records.len(),
+        count(|result| *result == OpResult::Unknown),
+        count(|result| *result == OpResult::NotApplied),
+    );
+    let lost = history.lost_writes();
+    assert!(
+        lost.is_empty(),
+        "{label}: {} acknowledged writes to keys that no one wrote again are lost, the first: {:?}",
+        lost.len(),
+        lost.first()
+    );
+    if let Err(reason) = verdict {
+        panic!("{label}: not linearizable\n{reason}");
+    }
+    time_limit::check("linearizability check", took, CHECKER_LIMIT);
+}
+
+/// Operations of a kind that were answered in time.
+pub fn count_completed(recorder: &Recorder, filter: impl Fn(&Request) -> bool) -> usize {
+    let history = recorder.history();
+    let completed = history
+        .records
+        .iter()
+        .filter(|record| !matches!(record.result, OpResult::NotApplied | OpResult::Unknown));
+    completed.filter(|record| filter(&record.request)).count()
+}

@@ -1,0 +1,137 @@
+//! Strangers at every port of every member, more of them than it has room for, while clients read and write.
+
+use std::{
+    collections::VecDeque,
+    net::{Ipv4Addr, SocketAddr},
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::JoinHandle,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_proof::{
+    fleet::{Disks, FleetSpec},
+    harness,
+    history::{Load, Recorder, Workload},
+    rng::{self, SeededRng},
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+
+/// The ports of a member, by the names of its metrics, with more strangers than each has room for when the member may open [`MAX_OPEN_FILES`] files.
+const PORTS: [(&str, u16, usize); 5] = [
+    ("data", 8080, 400),
+    ("health", 8081, 60),
+    ("metrics", 9090, 60),
+    ("admin", 9443, 60),
+    ("peer", 7400, 60),
+];
+const MAX_OPEN_FILES: u32 = 512;
+/// Answers that clients must have while the strangers come and go.
+const OPERATIONS: u64 = 1_500;
+
+/// Connections that say nothing; the oldest go, and new ones come, until it is stopped.
+struct Flood {
+    stop: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<usize>>,
+}
+
+impl Flood {
+    fn start(members: &[Ipv4Addr]) -> Flood {
+        let stop = Arc::new(AtomicBool::new(false));
+        let ports = members
+            .iter()
+            .flat_map(|member| PORTS.map(|(_, port, count)| (SocketAddr::from((*member, port)), count)));
+        let threads = ports.map(|(address, count)| {
+            let stop = Arc::clone(&stop);
+            std::thread::spawn(move || churn(address, count, &stop))
+        });
+        let threads = threads.collect();
+        Flood { stop, threads }
+    }
+
+    /// How many there were in all.
+    fn stop(self) -> usize {
+        self.stop.store(true, Ordering::Relaxed);
+        self.threads.into_iter().map(|thread| thread.join().unwrap()).sum()
+    }
+}
+
+fn churn(address: SocketAddr, count: usize, stop: &AtomicBool) -> usize {
+    let mut connections = VecDeque::new();
+    let mut opened = 0;
+    while !stop.load(Ordering::Relaxed) {
+        if let Ok(connection) = std::net::TcpStream::connect_timeout(&address, Duration::from_secs(1)) {
+            connections.push_back(connection);
+            opened += 1;
+        }
+        if connections.len() > count {
+            connections.pop_front();
+            // As fast as strangers who leave the machine some time for everything else.
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+    opened
+}
+
+/// How many connections of a port a member has let go.
+async fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
+    let mut stream = TcpStream::connect((member, 9090)).await?;
+    stream
+        .write_all(b"GET /metrics HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n")
+        .await?;
+    let mut text = String::new();
+    stream.read_to_string(&mut text).await?;
+    let name = format!("kvfleet_connections_shed_total{{port=\"{port}\"}} ");
+    let (_, rest) = text.split_once(&name).with_context(|| format!("no {name} in {text}"))?;
+    Ok(rest.lines().next().unwrap_or_default().parse()?)
+}
+
+#[test]
+fn connection_flood_kills_no_member_and_loses_no_write() {
+    // The strangers are files of this process.
+    let pid = std::process::id().to_string();
+    let raised = Command::new("prlimit").args(["--pid", &pid, "--nofile=8192:"]).status().unwrap();
+    assert!(raised.success(), "prlimit of util-linux");
+    let seed = rng::seed();
+    println!("KVFLEET_SEED={seed}");
+    let spec = FleetSpec {
+        max_open_files: Some(MAX_OPEN_FILES),
+        ..FleetSpec::three(Disks::Shared)
+    };
+    harness::on_fleet_exclusive(spec, async |fleet| {
+        let recorder = Recorder::default();
+        let prefix = format!("strangers-{seed}");
+        let workload = Workload {
+            timeout: Duration::from_secs(5),
+            ..Workload::mixed(&prefix)
+        };
+        let mut load = Load::start(fleet, &workload, &SeededRng::new(seed), &recorder)?;
+        load.wait_for(100).await?;
+        let addresses = [0, 1, 2].map(|number| fleet.network.address(number));
+        let flood = Flood::start(&addresses);
+        load.wait_for(OPERATIONS).await?;
+        for member in &fleet.members {
+            let log = member.read_log();
+            let is_healthy = !log.contains("the process ends") && !log.contains("Too many open files");
+            ensure!(is_healthy, "member {}: {log}", member.name);
+        }
+        for address in addresses {
+            for (port, _, _) in PORTS.into_iter().filter(|(name, ..)| *name != "peer") {
+                let shed = shed_count(address, port).await?;
+                ensure!(shed > 0, "{address}: {port} was never full, so this proves nothing");
+            }
+        }
+        let opened = flood.stop();
+        load.stop().await?;
+        let label = format!("seed {seed}: {opened} strangers");
+        harness::verify(fleet, &prefix, &recorder, &label).await;
+        Ok(())
+    });
+}

@@ -1,0 +1,40 @@
+//! The `kvnode` of the previous release, which is the last line of `compat/releases`.
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_proof::fleet::Binary;
+
+/// Builds it unless it is cached, in the profile of the program under test.
+pub fn binary() -> Result<Binary> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let releases = std::fs::read_to_string(directory.join("../compat/releases")).context("compat/releases")?;
+    let commit = releases.split_whitespace().last().context("compat/releases names no release")?;
+    binary_at(commit)
+}
+
+/// The same for any commit.
+pub fn binary_at(commit: &str) -> Result<Binary> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+    Binary::from_path(&build(directory, commit, profile(&Binary::under_test()?.path))?)
+}
+
+/// What is compared is two programs, not two ways to compile.
+fn profile(path: &Path) -> &'static str {
+    let directory = path.parent().and_then(Path::file_name);
+    if directory.is_some_and(|directory| directory == "release") {
+        "release"
+    } else {
+        "debug"
+    }
+}
+
+fn build(directory: &Path, commit: &str, profile: &str) -> Result<PathBuf> {
+    let output = Command::new(directory.join("../dev/before")).args([commit, profile]).output()?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "dev/before {commit} {profile}: {stderr}");
+    Ok(PathBuf::from(String::from_utf8(output.stdout)?.trim()))
+}
